@@ -180,7 +180,7 @@ func (s *messages) cause(n *ast.CompositeLit) {
 		case key == nil:
 		case key.Name == "Reason" || key.Name == "reason":
 			reason, _ = s.text(kv.Value)
-		case key.Name == "text": // a problem that package cluster logs at WARN
+		case key.Name == "Warning": // a health.Kind, which the tracker logs at WARN
 			if text, ok := s.text(kv.Value); ok {
 				s.lines[text] = fmt.Sprint(s.files.Position(n.Pos()))
 			}

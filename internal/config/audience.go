@@ -6,14 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
-// warnRisk adds a warning that the console also shows. In the message, a semicolon separates the
-// problem from its remedy.
-func (l *loader) warnRisk(format string, args ...any) {
-	l.warn(format, args...)
-	l.config.Risks = append(l.config.Risks, fmt.Sprintf(format, args...))
+// warnRisk adds a warning that a running node also reports as a problem.
+func (l *loader) warnRisk(text, remedy string) {
+	p := health.InsecureConfiguration.New(text).WithHint(remedy)
+	l.warn("%s", p.Line())
+	l.config.Risks = append(l.config.Risks, p)
 }
 
 // checkAudience checks that only tokens issued for this broker are accepted. An identity provider
@@ -37,8 +38,8 @@ func (l *loader) checkAudience() {
 		l.fail("%s: %s signs tokens for all its customers with these keys, so anyone could connect; %s",
 			l.withSource("jwtKeysUrl"), provider, remedy)
 	case missing != nil:
-		l.warnRisk("%s: jwtClaims does not check %s, so a token issued for another service or tenant is accepted; %s",
-			l.withSource("jwtKeysUrl"), strings.Join(missing, " and "), remedy)
+		l.warnRisk(fmt.Sprintf("%s: jwtClaims does not check %s, so a token issued for another service or tenant is accepted",
+			l.withSource("jwtKeysUrl"), strings.Join(missing, " and ")), remedy)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -50,7 +51,7 @@ type Config struct {
 	HTTP hook.Options
 
 	// Risks are the warnings about who can connect. The console shows them.
-	Risks []string
+	Risks []health.Problem
 	// Settings is Report.Values, for display by a running node.
 	Settings []Value
 }

@@ -168,8 +168,8 @@ func (l *loader) checkACLHook() {
 	l.warnIfPlainHTTP("httpAclUrl", o.ACL.URL, "anyone on the network path can forge responses")
 	l.warnUnknownPlaceholders("httpAclHeaders", o.ACL.Headers, false)
 	if body := o.ACL.Body; o.Preset == "" && body != nil && (strings.Contains(*body, `"acc"`) || strings.Contains(*body, "acc=")) {
-		l.warnRisk("%s looks like a mosquitto-go-auth body, but the server is not asked about each topic that a wildcard matches; "+
-			"replace it with httpPreset=go-auth", l.withSource("httpAclBody"))
+		const risk = " looks like a mosquitto-go-auth body, but the server is not asked about each topic that a wildcard matches"
+		l.warnRisk(l.withSource("httpAclBody")+risk, "replace it with httpPreset=go-auth")
 	}
 }
 

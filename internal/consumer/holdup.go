@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -93,7 +94,7 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 		h.For = fmt.Sprintf("its turn at %d messages per second", c.Rate)
 		h.Remedy = "raise the bridge's maxPublishRate or the remote broker's rate limit, or forward fewer topics"
 	case c.Stalled || h.Err != "":
-		h.For, h.Remedy, h.Silent = "the remote broker", stalledRemedy, c.Stalled
+		h.For, h.Remedy, h.Silent = "the remote broker", health.BridgeStalled.Hint, c.Stalled
 	default:
 		h.For, h.Remedy = "the remote broker", afterOutage+"raise the bridge's maxInflight or forward fewer topics"
 	}
@@ -101,9 +102,8 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 }
 
 const (
-	afterOutage   = "this is normal after an outage; if the lag keeps growing, "
-	asideRemedy   = "they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "
-	stalledRemedy = "check the remote broker's limits, permissions and disk"
+	afterOutage = "this is normal after an outage; if the lag keeps growing, "
+	asideRemedy = "they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "
 )
 
 func (c *Condition) downRemedy(webhook bool) string {

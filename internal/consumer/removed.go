@@ -83,10 +83,8 @@ func (s *Set) Problems() (all []health.Problem) {
 	for _, c := range s.findUnowned() {
 		if c.ExpiresAt != 0 {
 			name := strings.TrimPrefix(c.Client, store.ConsumerPrefix)
-			all = append(all, health.Problem{
-				Name: "BridgeRemoved", Link: "/clients", Hint: removedHint(c.Client),
-				Text: "bridge " + name + " is no longer configured, but keeps its backlog and collects messages for up to 7 days",
-			})
+			text := "bridge " + name + " is no longer configured, but keeps its backlog and collects messages for up to 7 days"
+			all = append(all, health.BridgeRemoved.New(text).WithHint(removedHint(c.Client)))
 		}
 	}
 	return all

@@ -244,40 +244,37 @@ func (m *Monitor) status() Status {
 }
 
 func (c *Condition) problems(s *Status) (all []health.Problem) {
-	add := func(name, text, hint string) {
-		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: "/bridges"})
-	}
+	bridge := "bridge " + s.Name + " "
 	if s.Down() {
 		how := "is down"
 		if c.failures.isolated {
 			how = "is stuck on some topics"
 		}
-		add("BridgeDown", fmt.Sprintf("%s, with a lag of %d: %s", how, s.Lag, s.Err), c.downRemedy(s.Webhook))
-		all[0].Response = s.Response
+		p := health.BridgeDown.New(bridge + fmt.Sprintf("%s, with a lag of %d: %s", how, s.Lag, s.Err))
+		p.Hint, p.Response = c.downRemedy(s.Webhook), s.Response
+		all = append(all, p)
 	}
 	if s.State == Stalled {
 		text := fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d: %s", s.Lag, c.lastError())
-		add("BridgeStalled", strings.TrimSuffix(text, ": "), stalledRemedy)
+		all = append(all, health.BridgeStalled.New(bridge+strings.TrimSuffix(text, ": ")))
 	}
 	if c.rejections > 0 {
-		add("WebhookRejectsMessages", fmt.Sprintf("has dropped %d rejected messages in a row, and now drops one per retry", c.rejections),
-			"the cause is probably not in the messages; check the server's secret, clock and log")
+		text := fmt.Sprintf("has dropped %d rejected messages in a row, and now drops one per retry", c.rejections)
+		all = append(all, health.WebhookRejectsMessages.New(bridge+text))
 	}
 	if s.SetAside > 0 {
 		first := s.OldestAside[0]
-		add("BridgeMessagesSetAside",
-			fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason),
-			asideRemedy+s.Name)
+		text := fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason)
+		all = append(all, health.BridgeMessagesSetAside.New(bridge+text).WithHint(asideRemedy+s.Name))
 	}
 	if c.state == Connected && len(c.Refused) > 0 {
-		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.Refused), "check its permissions on the remote broker")
+		all = append(all, health.BridgeSubscriptionRefused.New(bridge+fmt.Sprintf("may not subscribe to %q", c.Refused)))
 	}
 	if c.Blocked {
-		add("BridgeBlocked", "cannot store incoming messages", "fix the store; the remote broker keeps QoS 1 and 2 messages meanwhile")
+		all = append(all, health.BridgeBlocked.New(bridge+"cannot store incoming messages"))
 	}
 	if c.lastDrop != "" && time.Since(c.droppedAt) < dropProblemTime {
-		add("BridgeDroppedMessages", "dropped a message within the last hour: "+c.lastDrop,
-			"the log names the topic; see docs/guides/bridges.md")
+		all = append(all, health.BridgeDroppedMessages.New(bridge+"dropped a message within the last hour: "+c.lastDrop))
 	}
 	return all
 }

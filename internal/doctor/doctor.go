@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
@@ -71,8 +72,8 @@ func Examine(ctx context.Context, cfg *config.Config, login endpoint.Credentials
 
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
 	cfg.RocketMQ.NameServers = []string{namesrv}
-	troubles := cluster.NewProblems(nil)
-	client, err := node.NewClient(&cfg, troubles, nil)
+	problems := health.NewTracker(nil)
+	client, err := node.NewClient(&cfg, problems, nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
@@ -90,8 +91,8 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		}
 	}
 	// Other rejections are ignored, because they concern permissions that only this check needs.
-	for _, p := range troubles.List() {
-		if p.Name == cluster.AccountRejected {
+	for _, p := range problems.List(health.RocketMQ) {
+		if p.Is(health.RocketMQAccountRejected) {
 			return append([]Finding{{Level: Broken, Text: p.Text, Hint: p.Hint}}, found...)
 		}
 	}
@@ -100,7 +101,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 
 // ExamineRetention reports the brokers on which sessions can outlive their messages.
 func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
-	client, err := node.NewClient(cfg, cluster.NewProblems(nil), nil)
+	client, err := node.NewClient(cfg, health.NewTracker(nil), nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}

@@ -13,14 +13,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 )
 
 const sameConfigurationHint = "run doctor with the same --conf, --data-dir and --set as the broker, and from the same directory"
@@ -86,7 +84,7 @@ func (n *localNode) isStuck() bool {
 	if n.metrics == nil {
 		return errors.Is(n.socketErr, context.DeadlineExceeded)
 	}
-	return n.metrics[fmt.Sprintf("rocketmqtt_problem{name=%q}", metrics.NodeStuck)] == 1
+	return n.metrics[fmt.Sprintf("rocketmqtt_problem{name=%q}", health.NodeStuck.Name)] == 1
 }
 
 // isDown reports whether the node is certain not to be running. Without a metrics port, it may be
@@ -170,8 +168,8 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 		problems = n.overview.Problems
 	case n.isStuck():
 		return []Finding{{
-			Level: Broken, Text: "the local broker accepts connections, but does not report its state [" + metrics.NodeStuck + "]",
-			Hint: "it is overloaded, paused or stuck; if this lasts, run rocketmqtt doctor --bundle FILE, and then restart it",
+			Level: Broken, Text: "the local broker accepts connections, but does not report its state [" + health.NodeStuck.Name + "]",
+			Hint: health.NodeStuck.Hint,
 		}}, false
 	case n.metrics != nil:
 		problems = n.readiness(ctx)
@@ -209,16 +207,22 @@ func (n *localNode) readiness(ctx context.Context) (all []health.Problem) {
 	}
 	lines := strings.Split(response, "\n")
 	if status != http.StatusOK {
-		p := health.ParseLine("", lines[0])
+		p := parseProblem(lines[0])
 		// the RocketMQ findings report the error more concisely
 		p.Text, _, _ = strings.Cut(p.Text, " err=")
 		p.Critical = true
 		return []health.Problem{p}
 	}
 	for _, line := range lines[1:] {
-		all = append(all, health.ParseLine("", line))
+		all = append(all, parseProblem(line))
 	}
 	return all
+}
+
+// parseProblem is the inverse of health.Problem.Line.
+func parseProblem(line string) health.Problem {
+	text, hint, _ := strings.Cut(line, "; ")
+	return health.Problem{Text: text, Hint: hint}
 }
 
 func findingOf(p health.Problem) Finding {
@@ -226,7 +230,7 @@ func findingOf(p health.Problem) Finding {
 	if p.Critical {
 		f.Level, f.Text = Broken, "the local broker is not ready: "+p.Text
 	}
-	if p.Name == certs.Expired || p.Name == certs.NotYetValid {
+	if p.Is(health.CertificateExpired) || p.Is(health.CertificateNotYetValid) {
 		f.Level = Broken
 	}
 	if p.Name != "" {

@@ -2,18 +2,17 @@ package doctor
 
 import (
 	"context"
-	"log/slog"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 )
 
 // SurveyJava inspects the configured RocketMQ cluster, and describes what it would currently take
 // to migrate from the Java proxies that use it.
 func SurveyJava(ctx context.Context, cfg *config.Config) ([]string, error) {
-	client, err := node.NewClient(cfg, cluster.NewProblems(slog.New(slog.DiscardHandler)), nil)
+	client, err := node.NewClient(cfg, health.NewTracker(nil), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -62,13 +61,6 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 		all = append(all, b)
 	}
 	return all
-}
-
-func (n *Node) bridgeProblems() []health.Problem {
-	if !n.started.Load() {
-		return nil
-	}
-	return n.consumers.Problems()
 }
 
 // checkBridges loads the TLS files of the bridges and webhooks.

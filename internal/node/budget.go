@@ -18,8 +18,6 @@ var measures = [...]string{
 	memory.Refuse: "slowing down publishers and refusing new connections and subscriptions",
 }
 
-const memoryHint = "raise memoryLimit or the container's limit, or spread the clients over more nodes"
-
 // watchMemory keeps n.pressure up to date until the returned function is called.
 func (n *Node) watchMemory() (stop func()) {
 	if n.control.Memory == nil {
@@ -37,7 +35,7 @@ func (n *Node) watchMemory() (stop func()) {
 			switch {
 			case to > from && to >= memory.Slow:
 				log.Warn("memory is short", "action", measures[to], "heapBytes", used, "memoryLimit", n.cfg.Process.MemoryLimit,
-					"hint", memoryHint)
+					"hint", health.MemoryShort.Hint)
 			case from >= memory.Slow && to < memory.Slow:
 				log.Info("memory is no longer short", "heapBytes", used)
 				n.sessions.ResumeDeliveries()
@@ -53,10 +51,8 @@ func (n *Node) memoryProblems() []health.Problem {
 	if level < memory.Slow {
 		return nil
 	}
-	return []health.Problem{{
-		Name: "MemoryShort", Hint: memoryHint,
-		Text: fmt.Sprintf("the node is close to its memoryLimit of %d MB, so it is %s", n.cfg.Process.MemoryLimit>>20, measures[level]),
-	}}
+	text := fmt.Sprintf("the node is close to its memoryLimit of %d MB, so it is %s", n.cfg.Process.MemoryLimit>>20, measures[level])
+	return []health.Problem{health.MemoryShort.New(text)}
 }
 
 // workers returns server.Options.Workers. A few keep the embedded store busy, but hiding the

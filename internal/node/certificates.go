@@ -25,6 +25,8 @@ func (c *certificates) list() []certs.Chain {
 	return nil
 }
 
+func (c *certificates) problems() []health.Problem { return certs.Problems(c.list(), time.Now()) }
+
 func (c *certificates) expiries() (all []metrics.Certificate) {
 	for _, chain := range c.list() {
 		all = append(all, metrics.Certificate{Key: chain.Name, Expiry: chain.Expiry().Unix()})
@@ -46,7 +48,7 @@ func (n *Node) reviewCertificates() {
 	}
 	all = append(all, readClientChains(n.cfg.HTTP.TLS.CertFile, n.latestConfig())...)
 	n.certificates.chains.Store(&all)
-	problems := certs.Problems(all, time.Now())
+	problems := n.certificates.problems()
 	for _, p := range problems {
 		if !slices.Contains(n.certificates.logged, p) {
 			n.log.Warn("a certificate expires soon or is not valid", "problem", p.Text, "hint", p.Hint)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -44,14 +43,14 @@ func TestCertificateLifetime(t *testing.T) {
 					t.Errorf("got %q, want %q and %s in:\n%s", got, want, gauge, node.Scrape(s.Node()))
 				}
 			}
-			expect(0, certs.NotYetValid, old)
+			expect(0, "CertificateNotYetValid", old)
 			expect(75*time.Second, "", old)
-			expect(20*time.Second, certs.Expiring, old)
-			expect(20*time.Second, certs.Expired, old)
+			expect(20*time.Second, "CertificateExpiring", old)
+			expect(20*time.Second, "CertificateExpired", old)
 			renewed := root.Issue("renewed")
 			certtest.Write(t, dir, "c.pem", certtest.PEM(renewed))
 			if s.Node().ReloadsKeyPairs() { // the key is still old
-				expect(20*time.Second, certs.Expired, old)
+				expect(20*time.Second, "CertificateExpired", old)
 			}
 			certtest.Write(t, dir, "k.pem", renewed.KeyPEM())
 			expect(10*time.Second, "", renewed)

@@ -16,18 +16,14 @@ import (
 // At boot, the broker may start before Wi-Fi, DHCP or DNS. A port whose address does not exist yet
 // must not keep the other ports from serving, so it is opened in the background.
 
-const (
-	addressUnavailable = "AddressUnavailable"
-	addressRetry       = time.Second
-)
+const addressRetry = time.Second
 
 // lateAddrs tracks the ports that are waiting for an address.
 type lateAddrs struct {
-	ports    []*latePort
-	problems health.Registry
-	serves   atomic.Bool // at least one listener for clients is open
-	stop     context.CancelFunc
-	running  sync.WaitGroup
+	ports   []*latePort
+	serves  atomic.Bool // at least one listener for clients is open
+	stop    context.CancelFunc
+	running sync.WaitGroup
 }
 
 type latePort struct {
@@ -54,20 +50,10 @@ func (n *Node) bind(ctx context.Context, key string, clients bool, port *listen.
 
 // noteAddresses reports the result of an attempt to open a port.
 func (n *Node) noteAddresses(p *latePort, err error) {
-	const hint = "the broker keeps trying; if the address is wrong, correct it and restart"
 	if p.clients && p.Addr() != nil {
 		n.late.serves.Store(true)
 	}
-	switch {
-	case err != nil:
-		if !p.waiting {
-			n.log.Warn("waiting for an address to listen on", "key", p.key, "err", err, "hint", hint)
-		}
-		n.late.problems.Raise(p.key, health.Problem{Name: addressUnavailable, Text: p.key + " is not open: " + err.Error(), Hint: hint})
-	case p.waiting:
-		n.log.Info("the address has become available", "key", p.key)
-		n.late.problems.Clear(addressUnavailable, p.key)
-	}
+	n.problems.Observe(err, p.key, health.AddressUnavailable.New(p.key+" is not open"), "key", p.key)
 	p.waiting = err != nil
 }
 

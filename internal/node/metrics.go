@@ -41,7 +41,7 @@ func (n *Node) exportedProblems(s *metrics.Snapshot) []health.Problem {
 	if err := n.unwritable.Load(); err != nil {
 		return []health.Problem{err.Problem}
 	}
-	return append(n.publicProblems(), health.Problem{Name: health.NotReady})
+	return append(n.problems.Public(), health.NotReady.New(""))
 }
 
 // snapshot collects the statistics of all components. It returns nil until startup is complete.

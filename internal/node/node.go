@@ -35,7 +35,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
 // Node is a running broker.
@@ -44,6 +43,7 @@ type Node struct {
 	log        *slog.Logger
 	control    Control
 	status     status
+	problems   *health.Tracker
 	pressure   memory.Pressure
 	dataDir    dataDir
 	auth       *authenticators
@@ -53,9 +53,8 @@ type Node struct {
 	client     *remoting.Client  // RocketMQ client; nil when standalone
 	embedded   *local.Store      // nil on RocketMQ
 	rocketmq   *rocketmq.Store   // nil when standalone
-	troubles   *cluster.Problems
-	store      storage     // either embedded or rocketmq
-	events     *events.Log // nil if client events are disabled
+	store      storage           // either embedded or rocketmq
+	events     *events.Log       // nil if client events are disabled
 	tracing    *tracing
 	router     *router.Router
 	sessions   *session.Manager
@@ -80,7 +79,9 @@ type Node struct {
 }
 
 func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
-	return &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[string]net.Addr{}}
+	return &Node{
+		cfg: cfg, log: log, control: control, problems: health.NewTracker(log), auth: newAuthenticators(), addrs: map[string]net.Addr{},
+	}
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
@@ -122,8 +123,7 @@ func (n *Node) serve(ctx context.Context) error {
 // Stop to release whatever has started.
 func (n *Node) start(ctx context.Context) (err error) {
 	ctx = listen.WithOpener(ctx, n.control.Host.Listen)
-	n.troubles = cluster.NewProblems(n.log)
-	n.client, err = NewClient(n.cfg, n.troubles, n.control.Host.Dial)
+	n.client, err = NewClient(n.cfg, n.problems, n.control.Host.Dial)
 	if err != nil {
 		return err
 	}
@@ -189,6 +189,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return err
 	}
 	n.reviewCertificates()
+	n.addProblemSources()
 	n.started.Store(true)
 	n.status.publishValues(n)
 	n.activateConsole(ctx)

@@ -10,10 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
 func scrape(n *Node) string {
@@ -36,8 +34,7 @@ func expectProblemSeries(t *testing.T, n *Node, want ...string) {
 
 func TestProblemsAreExportedDuringStartup(t *testing.T) {
 	n := newNode(&config.Config{}, slog.New(slog.DiscardHandler), Control{})
-	n.troubles = cluster.NewProblems(nil)
-	expectProblemSeries(t, n, health.NotReady)
+	expectProblemSeries(t, n, "NotReady")
 	n.reportUnwritable(syscall.ENOSPC)
 	expectProblemSeries(t, n, "StoreFailed")
 }

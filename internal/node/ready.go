@@ -68,7 +68,7 @@ func (n *Node) checkReadiness() error {
 		return n.startupStatus()
 	}
 	if err := cmp.Or(n.late.ready(), n.server.Ready()); err != nil {
-		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients"}}
+		return &health.Error{Err: err, Problem: health.NotAcceptingClients.New(err.Error())}
 	}
 	if err := n.checkAccepting(); err != nil {
 		return fmt.Errorf("not accepting messages: %w", err)
@@ -92,7 +92,7 @@ func (n *Node) startupStatus() error {
 	if n.client == nil {
 		return errors.New("starting: opening the store")
 	}
-	if problems := n.troubles.Lines(); len(problems) > 0 {
+	if problems := health.Lines(n.problems.List(health.RocketMQ)); len(problems) > 0 {
 		return fmt.Errorf("starting: waiting for RocketMQ: %s", strings.Join(problems, "\n"))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), nameServerTimeout)

@@ -137,7 +137,7 @@ func (n *Node) sweepLists() {
 // require one.
 func (n *Node) reload(next *config.Config) {
 	var args []any
-	n.status.problems.ClearAll(fileNotReloaded) // the paths may have changed
+	n.problems.Forget(health.FileNotReloaded) // the paths may have changed
 	if renewed := n.reloadFiles(next); renewed != "" {
 		args = append(args, "renewed", renewed)
 	}
@@ -158,11 +158,9 @@ func (n *Node) reload(next *config.Config) {
 		n.auth.keySet.Fetch()
 	}
 	n.updateSettings(next)
-	n.status.problems.ClearAll(restartRequired)
+	n.problems.Clear(health.RestartRequired, "")
 	if keys := n.keysNeedingRestart(next); len(keys) > 0 {
-		n.status.problems.Raise("", health.Problem{
-			Name: restartRequired, Text: "changed settings are not in effect yet: " + strings.Join(keys, ", "), Hint: "restart the node",
-		})
+		n.problems.Raise("", health.RestartRequired.New("changed settings are not in effect yet: "+strings.Join(keys, ", ")))
 		args = append(args, "needRestart", strings.Join(keys, ","))
 	}
 	n.log.Info("configuration reloaded", args...)
@@ -172,16 +170,12 @@ func (n *Node) reload(next *config.Config) {
 func (n *Node) applyFiles(results []filewatch.Result) {
 	changed := false
 	for _, r := range results {
+		n.problems.Observe(r.Err, r.Path, health.FileNotReloaded.New("a file failed to reload, so its previous version is still in effect"))
 		if r.Err != nil {
 			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err,
 				"hint", "fix the file and it will be reloaded")
-			n.status.problems.Raise(r.Path, health.Problem{
-				Name: fileNotReloaded, Text: "a file failed to reload, so its previous version is still in effect: " + r.Err.Error(),
-				Hint: "fix the file and it will be reloaded; the node would not start with it",
-			})
 			continue
 		}
-		n.status.problems.Clear(fileNotReloaded, r.Path)
 		n.log.Info("file reloaded", "file", r.Path)
 		changed = true
 	}

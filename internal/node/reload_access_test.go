@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -20,8 +21,8 @@ func (s *site) reconfigure(listeners, needRestart string) {
 	s.reloads <- next
 	testutil.Receive(s.t, s.ready)
 	got := ""
-	for _, p := range s.status.problems.List() {
-		if p.Name == restartRequired {
+	for _, p := range s.problems.List(health.Reloads) {
+		if p.Is(health.RestartRequired) {
 			_, got, _ = strings.Cut(p.Text, ": ")
 		}
 	}

@@ -123,10 +123,8 @@ func (n *Node) reportUnwritable(cause error) health.Problem {
 	if number, ok := errors.AsType[syscall.Errno](cause); ok && !errors.Is(cause, local.ErrInUse) {
 		cause = number // the log has the details
 	}
-	p := health.Problem{
-		Name: "StoreFailed", Critical: true, Text: fmt.Sprintf("cannot write to %s: %v", n.cfg.Store.DataDir, cause),
-		Hint: remedy + "; the broker then resumes by itself",
-	}
+	p := health.StoreFailed.New(fmt.Sprintf("cannot write to %s: %v", n.cfg.Store.DataDir, cause))
+	p.Hint, p.Critical = remedy+"; the broker then resumes by itself", true
 	n.unwritable.Store(&health.Error{Problem: p, Err: store.ErrFailed})
 	return p
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	exporter "github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
@@ -18,7 +17,6 @@ import (
 // status computes the node's $SYS/broker topics. They use mosquitto's names and formats, because
 // existing dashboards and health checks expect them. It also feeds the console's history.
 type status struct {
-	problems health.Registry
 	// Events keep these up to date, because a peak can come and go between two samples.
 	clients, peakClients atomic.Int64
 

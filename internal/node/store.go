@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -39,7 +40,7 @@ type storage interface {
 }
 
 // NewClient creates the RocketMQ client without connecting. It returns nil for the embedded store.
-func NewClient(c *config.Config, troubles *cluster.Problems, dial dialFunc) (*remoting.Client, error) {
+func NewClient(c *config.Config, problems *health.Tracker, dial dialFunc) (*remoting.Client, error) {
 	if c.Store.Type != config.StoreRocketMQ {
 		return nil, nil
 	}
@@ -53,7 +54,7 @@ func NewClient(c *config.Config, troubles *cluster.Problems, dial dialFunc) (*re
 		MaxProxyPulls: proxyPulls(c),
 		Dial:          dial,
 		TLS:           tls,
-		Refused:       troubles.ObserveError,
+		Refused:       func(e *remoting.ResponseError) { cluster.ObserveError(problems, e) },
 		// All nodes should find a restarted broker at about the same time; see nodeTimeout.
 		BackoffMax: cluster.MaxBackoff,
 		Credentials: remoting.Credentials{
@@ -197,7 +198,7 @@ func localOptions(n *Node) local.Options {
 
 func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o := rocketmqSettings(n.cfg)
-	o.Client, o.Problems, o.Context, o.Logger = n.client, n.troubles, ctx, n.log
+	o.Client, o.Problems, o.Context, o.Logger = n.client, n.problems, ctx, n.log
 	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
 	return o
 }

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
 const (
@@ -99,8 +99,8 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 	if !cfg.Store.Persistence {
 		return errors.New("no broker is running with this configuration, and without persistence a stopped broker has no data")
 	}
-	n := &Node{cfg: cfg, log: log, troubles: cluster.NewProblems(log)}
-	n.client, err = NewClient(cfg, n.troubles, nil)
+	n := &Node{cfg: cfg, log: log, problems: health.NewTracker(log)}
+	n.client, err = NewClient(cfg, n.problems, nil)
 	if err != nil {
 		return err
 	}

@@ -53,18 +53,11 @@ func (n *Node) shadowOf(name string) string {
 	return ""
 }
 
-func (n *Node) usersProblems() (all []health.Problem) {
-	if !n.started.Load() {
+func (n *Node) usersProblems() []health.Problem {
+	count := n.users.Count()
+	if count == 0 || n.acceptsUsers() {
 		return nil
 	}
-	if n.rocketmq != nil {
-		all = n.rocketmq.UserLog().Problems()
-	}
-	if count := n.users.Count(); count > 0 && !n.acceptsUsers() {
-		all = append(all, health.Problem{
-			Name: "UsersNotAccepted", Text: fmt.Sprintf("no listener of this node accepts the stored users (%d)", count),
-			Hint: "add users to the login setting and restart the node, or delete the users",
-		})
-	}
-	return all
+	p := health.UsersNotAccepted.New(fmt.Sprintf("no listener of this node accepts the stored users (%d)", count))
+	return []health.Problem{p.WithHint("add users to the login setting and restart the node, or delete the users")}
 }

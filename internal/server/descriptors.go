@@ -1,6 +1,10 @@
 package server
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+)
 
 // reservedFDs returns the number of file descriptors that connections must leave free. A loop has
 // two, and needs a third for a moment whenever a socket is attached to it.
@@ -27,17 +31,17 @@ func (s *Server) fitFileLimit(openFiles uint64) error {
 	s.fdLimited = true
 	if room < fewConnections {
 		s.log.Warn("low open file limit restricts the number of connections", "openFiles", openFiles,
-			"connections", room, "hint", hintRaiseOpenFiles)
+			"connections", room, "hint", health.OpenFileLimitLow.Hint)
 	}
 	o.MaxConn = room
 	return nil
 }
 
-// Warnings returns the server problems that need an operator's attention. Each has the form "cause;
-// remedy".
-func (s *Server) Warnings() []string {
+// Problems returns the server's problems that need an operator's attention.
+func (s *Server) Problems() []health.Problem {
 	if !s.fdLimited || s.opts.MaxConn >= fewConnections {
 		return nil
 	}
-	return []string{fmt.Sprintf("only %d clients can connect because the open file limit is low; %s", s.opts.MaxConn, hintRaiseOpenFiles)}
+	text := fmt.Sprintf("only %d clients can connect because the open file limit is low", s.opts.MaxConn)
+	return []health.Problem{health.OpenFileLimitLow.New(text)}
 }

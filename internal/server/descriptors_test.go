@@ -29,8 +29,8 @@ func TestFitFileLimit(t *testing.T) {
 		case c.want > 0 && (err != nil || s.opts.MaxConn != c.want):
 			t.Errorf("%d open files: %d connections, %v; want %d", c.openFiles, s.opts.MaxConn, err, c.want)
 		}
-		if warns := len(s.Warnings()) > 0; err == nil && warns != (c.want < fewConnections) {
-			t.Errorf("%d open files: warnings %q", c.openFiles, s.Warnings())
+		if warns := len(s.Problems()) > 0; err == nil && warns != (c.want < fewConnections) {
+			t.Errorf("%d open files: problems %v", c.openFiles, s.Problems())
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
@@ -279,7 +280,7 @@ func (c *conn) endOpening() {
 // acceptHint returns advice for the operator about an accept error.
 func acceptHint(err error) string {
 	if errors.Is(err, errno.TooManySockets) {
-		return hintRaiseOpenFiles + ", or lower maxConn"
+		return health.OpenFileLimitLow.Hint + ", or lower maxConn"
 	}
 	return "the operating system refused the connection; check the state of the machine"
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"net/netip"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -53,9 +54,7 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	case l.s.isOutOfMemory():
 		e = &mqtt.Error{Reason: "the broker is short of memory", LogFields: []any{"key", "memoryLimit"}}
 	case l.s.fdLimited:
-		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", hintRaiseOpenFiles}
+		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", health.OpenFileLimitLow.Hint}
 	}
 	l.logRefusal(peer, e)
 }
-
-const hintRaiseOpenFiles = "raise the open file limit (ulimit -n, or LimitNOFILE in systemd)"

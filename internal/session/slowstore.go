@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -40,7 +41,7 @@ func (e *env) ExplainWait(fault *mqtt.Error) *mqtt.Error {
 	if !e.IsDiskSlow() {
 		return fault
 	}
-	return &mqtt.Error{Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", store.SlowDiskHint}}
+	return &mqtt.Error{Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", health.SlowDisk.Hint}}
 }
 
 func (e *env) storeTimedOut() *mqtt.Error {

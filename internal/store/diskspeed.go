@@ -9,6 +9,3 @@ const (
 	DiskSlow              // operations take seconds, but are worth waiting for
 	DiskStalled           // a write has taken so long that it may never return
 )
-
-// SlowDiskHint is the advice for a disk that is slow or stalled.
-const SlowDiskHint = "check the kernel log for I/O errors, stop other heavy users of the disk, or move dataDir to a faster disk"

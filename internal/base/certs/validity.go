@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -9,13 +10,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-)
-
-// The names of the problems of a certificate.
-const (
-	Expiring    = "CertificateExpiring"
-	Expired     = "CertificateExpired"
-	NotYetValid = "CertificateNotYetValid"
 )
 
 // warningTime returns how long before its end a certificate is reported. Automatic renewal usually
@@ -77,27 +71,26 @@ func (c Chain) Problem(now time.Time) (expiring *health.Problem) {
 	for _, link := range slices.SortedStableFunc(slices.Values(c.links), compareExpiry) {
 		switch {
 		case now.After(link.NotAfter):
-			return c.describe(link, Expired, "expired on", link.NotAfter)
+			return c.describe(link, health.CertificateExpired, "expired on", link.NotAfter)
 		case now.Before(link.NotBefore):
-			p := c.describe(link, NotYetValid, "is not valid before", link.NotBefore)
-			p.Hint = "check this machine's clock; if it is right, use the previous certificate until then"
-			return p
+			return c.describe(link, health.CertificateNotYetValid, "is not valid before", link.NotBefore)
 		case expiring == nil && link.NotAfter.Sub(now) < warningTime(link):
-			expiring = c.describe(link, Expiring, "expires on", link.NotAfter)
+			expiring = c.describe(link, health.CertificateExpiring, "expires on", link.NotAfter)
 		}
 	}
 	return expiring
 }
 
-func (c Chain) describe(link *x509.Certificate, name, event string, at time.Time) *health.Problem {
+func (c Chain) describe(link *x509.Certificate, kind *health.Kind, event string, at time.Time) *health.Problem {
 	remedy := "renew it"
 	if link != c.links[0] {
 		event, remedy = fmt.Sprintf("the CA %q in its chain %s", link.Subject, event), "get a current chain from its issuer"
 	}
-	return &health.Problem{
-		Name: name, Text: fmt.Sprintf("certificate %s: %s %s UTC", c.Path, event, at.UTC().Format(time.DateTime)),
-		Hint: remedy + "; no restart is needed, and the problem FileNotReloaded says if the new files cannot be used",
-	}
+	remedy += "; no restart is needed, and the problem " + health.FileNotReloaded.Name + " says if the new files cannot be used"
+
+	p := kind.New(fmt.Sprintf("certificate %s: %s %s UTC", c.Path, event, at.UTC().Format(time.DateTime)))
+	p.Hint = cmp.Or(p.Hint, remedy)
+	return &p
 }
 
 // Problems returns the problems of the chains. A file that has several uses is reported once.

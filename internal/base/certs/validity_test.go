@@ -19,17 +19,17 @@ func TestValidity(t *testing.T) {
 		want, text string
 	}{
 		"6 days, due for renewal":  {pair: leaf(2, 6)},
-		"6 days, overdue":          {leaf(1, 6), Expiring, "c.pem: expires on"},
+		"6 days, overdue":          {leaf(1, 6), "CertificateExpiring", "c.pem: expires on"},
 		"90 days, due for renewal": {pair: leaf(25, 90)},
-		"90 days, overdue":         {leaf(17, 90), Expiring, ""},
+		"90 days, overdue":         {leaf(17, 90), "CertificateExpiring", ""},
 		"10 years, last year":      {pair: leaf(365, 3650)},
-		"10 years, last month":     {leaf(29, 3650), Expiring, ""},
+		"10 years, last month":     {leaf(29, 3650), "CertificateExpiring", ""},
 		"thousands of years":       {pair: leaf(2_000_000, 2_000_001)},
-		"expired":                  {leaf(-1, 90), Expired, "c.pem: expired on"},
-		"ends before it begins":    {leaf(-1, -2), Expired, ""},
-		"not yet valid":            {leaf(91, 90), NotYetValid, "is not valid before"},
-		"expiring CA":              {ending.Issue("leaf", days(5, 6)).Pair(root, ending), Expiring, `the CA "CN=ca"`},
-		"expired CA":               {ended.Issue("leaf", days(1, 90)).Pair(ended), Expired, `the CA "CN=ca"`},
+		"expired":                  {leaf(-1, 90), "CertificateExpired", "c.pem: expired on"},
+		"ends before it begins":    {leaf(-1, -2), "CertificateExpired", ""},
+		"not yet valid":            {leaf(91, 90), "CertificateNotYetValid", "is not valid before"},
+		"expiring CA":              {ending.Issue("leaf", days(5, 6)).Pair(root, ending), "CertificateExpiring", `the CA "CN=ca"`},
+		"expired CA":               {ended.Issue("leaf", days(1, 90)).Pair(ended), "CertificateExpired", `the CA "CN=ca"`},
 		"old version of the CA":    {pair: current.Issue("leaf").Pair(ended, current)},
 		"unrelated CA":             {pair: root.Issue("leaf").Pair(ended)},
 	} {
@@ -38,7 +38,7 @@ func TestValidity(t *testing.T) {
 		if (p == nil) != (c.want == "") || (p != nil && (p.Name != c.want || !strings.Contains(p.Text, c.text))) {
 			t.Errorf("%s: got %+v, want %q with %q", name, p, c.want, c.text)
 		}
-		if chain.Expiry().Before(time.Now()) != (c.want == Expired) {
+		if chain.Expiry().Before(time.Now()) != (c.want == "CertificateExpired") {
 			t.Errorf("%s: expires on %v", name, chain.Expiry())
 		}
 	}

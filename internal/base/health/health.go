@@ -1,14 +1,15 @@
-// Package health defines the problems that a node reports to its operators. The component that
-// detects a problem also describes it, so no other package has to interpret an error's text.
+// Package health defines the problems that a node reports to its operators. The catalog declares
+// each Kind of problem, and a node's Tracker knows which problems the node has now. The component
+// that detects a problem also describes it, so no other package has to interpret an error's text.
+//
+// A component reports a problem in one of three ways:
+//
+//   - If events begin and end it, the component calls Tracker.Raise and Tracker.Clear.
+//   - If it follows from the component's state, the component calls Tracker.AddSource.
+//   - If it is the reason why the node refuses work, the component returns it in an Error.
 package health
 
-import (
-	"errors"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
-)
+import "errors"
 
 // Problem is a condition that needs an operator's attention. It lasts as long as its cause.
 type Problem struct {
@@ -20,8 +21,23 @@ type Problem struct {
 	Critical bool   `json:"critical,omitempty" doc:"The node is not serving clients, or is not accepting messages."`
 }
 
-// NotReady names the problem of a node that is not ready, if its cause has no name of its own.
-const NotReady = "NotReady"
+// Is reports whether p is of the given kind.
+func (p Problem) Is(k *Kind) bool { return p.Name == k.Name }
+
+// WithHint returns p with a remedy that is more specific than the catalog's. It ignores an empty
+// hint.
+func (p Problem) WithHint(hint string) Problem {
+	if hint != "" {
+		p.Hint = hint
+	}
+	return p
+}
+
+// WithLink returns p with a link to the console page of its subject.
+func (p Problem) WithLink(link string) Problem {
+	p.Link = link
+	return p
+}
 
 // Line formats p as "text; remedy", which is the format of the /readyz endpoint.
 func (p Problem) Line() string {
@@ -31,10 +47,12 @@ func (p Problem) Line() string {
 	return p.Text + "; " + p.Hint
 }
 
-// ParseLine is the inverse of Problem.Line.
-func ParseLine(name, line string) Problem {
-	text, hint, _ := strings.Cut(line, "; ")
-	return Problem{Name: name, Text: text, Hint: hint}
+// Lines returns the Line of each problem.
+func Lines(problems []Problem) (lines []string) {
+	for _, p := range problems {
+		lines = append(lines, p.Line())
+	}
+	return lines
 }
 
 // Error is an error that carries a Problem.
@@ -56,46 +74,4 @@ func Of(err error, fallback Problem) Problem {
 	}
 	fallback.Text = err.Error()
 	return fallback
-}
-
-// Registry holds the problems that begin and end with an event, such as a failed reload. Keys must
-// come from the configuration and never from clients, which bounds its size. The zero value is
-// empty, and the methods are safe for concurrent use.
-type Registry struct {
-	mu  sync.Mutex
-	all map[[2]string]Problem // by name and key
-}
-
-// Raise adds a problem, or replaces the one with the same name and key.
-func (r *Registry) Raise(key string, p Problem) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.all == nil {
-		r.all = map[[2]string]Problem{}
-	}
-	r.all[[2]string{p.Name, key}] = p
-}
-
-// Clear removes the problem with the given name and key, if there is one.
-func (r *Registry) Clear(name, key string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.all, [2]string{name, key})
-}
-
-// ClearAll removes all problems with the given name.
-func (r *Registry) ClearAll(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.all, func(_ [2]string, p Problem) bool { return p.Name == name })
-}
-
-// List returns the problems, sorted by name and key.
-func (r *Registry) List() (all []Problem) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, key := range slices.SortedFunc(maps.Keys(r.all), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		all = append(all, r.all[key])
-	}
-	return all
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -83,8 +84,8 @@ type Options struct {
 	Ready func() error
 	// Accepting returns an error if the store cannot accept messages.
 	Accepting func() error
-	// Problems lists the problems of the components that Admin cannot inspect itself.
-	Problems func() []Problem
+	// Problems is the node's tracker. Admin adds the problems of clients to it until Close.
+	Problems *health.Tracker
 	// Durability describes which failures an acknowledged message survives.
 	Durability func() (powerLoss bool, text string)
 	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
@@ -141,8 +142,10 @@ type Admin struct {
 
 // New returns an Admin for a running node. The caller must call Close.
 func New(o Options) *Admin {
+	o.Problems = o.Problems.Scope()
 	a := &Admin{opts: o, publishLog: throttle.New(o.Log, time.Minute, time.Now), replies: newReplies(&o), claims: newClaimLog(&o)}
 	a.reserved.clients = map[string]map[string]bool{}
+	a.addProblemSources()
 	a.startPurging()
 	return a
 }
@@ -150,6 +153,7 @@ func New(o Options) *Admin {
 // Close stops all topic watches, requests and purges. It must be called before the router and the
 // store are closed.
 func (a *Admin) Close() {
+	a.opts.Problems.Close()
 	a.purger.cancel()
 	a.replies.close()
 	a.watches.close()

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
 // An action that the store never answers times out. Such actions are limited, and the limit is
 // lifted when the store recovers.
 func TestOverdueActions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, recovered, started := New(Options{}), make(chan struct{}), make(chan struct{}, maxOverdue+2)
+		a := New(Options{History: NewHistory(), Problems: health.NewTracker(nil)})
+		recovered, started := make(chan struct{}), make(chan struct{}, maxOverdue+2)
 		action := func(context.Context) error {
 			started <- struct{}{}
 			<-recovered

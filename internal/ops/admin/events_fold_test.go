@@ -5,6 +5,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
@@ -13,7 +14,7 @@ import (
 // even if it gives a new reason each time. No occurrence is lost or counted twice.
 func TestFlappingIsFolded(t *testing.T) {
 	h := admin.NewHistory()
-	a, want := admin.New(admin.Options{History: h}), map[string]int{}
+	a, want := admin.New(admin.Options{History: h, Problems: health.NewTracker(nil)}), map[string]int{}
 	for i := range 12_000 {
 		e := &session.Event{Kind: session.Disconnected, Client: "flapper"}
 		if i%100 == 0 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -170,7 +171,7 @@ func TestOverview(t *testing.T) {
 		var problems []admin.Problem
 		n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 			o.Snapshot = func() *metrics.Snapshot { return s.Snapshot() } //nolint:gocritic // a method value would copy s
-			o.Problems = func() []admin.Problem { return problems }
+			o.Problems.AddSource(health.RocketMQ, func() []admin.Problem { return problems })
 		}})
 		n.History().Record(s.Snapshot(), time.Now().Add(-10*time.Second))
 		s.Sessions.In.Messages[1].Store(1000)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // observeTime is how long Explain watches a client.
@@ -25,7 +25,7 @@ func (e *explainer) checkBacklog() bool {
 		e.unknown("only the node that the client is connected to knows whether it keeps up; run the check on that node")
 		return true
 	case (c.Behind || c.Unacknowledged >= c.Window) && !c.Full && e.a.opts.Sessions.IsDiskSlow():
-		return e.stop("messages are waiting for the client, and the broker's slow disk may be the reason", store.SlowDiskHint)
+		return e.stop("messages are waiting for the client, and the broker's slow disk may be the reason", health.SlowDisk.Hint)
 	case c.Unacknowledged >= c.Window:
 		return e.explainFullWindow(c)
 	case c.Full:

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -29,42 +27,20 @@ func (a *Admin) Problems(s *metrics.Snapshot) []Problem {
 
 // problems returns the node's current problems, the critical one first.
 func (a *Admin) problems(now *sample) []Problem {
-	all := []Problem{}
-	if err := a.opts.Ready(); err != nil {
-		p := health.Of(err, Problem{Name: health.NotReady})
-		p.Critical, p.Hint = true, cmp.Or(p.Hint, "see any other problems in this list, and the node's log")
-		all = append(all, p)
-	}
-	h, reported := a.opts.History, a.opts.Problems()
-	for _, alert := range metrics.Active(now.s, h.hourAgo()) {
-		if !isCurrent(alert.Name, reported) || (len(all) > 0 && all[0].Name == alert.Name) {
-			continue
-		}
-		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})
-	}
-	all = slices.Concat(all, reported, h.refusals.problems(now.at), h.flapping.problems(now.at),
-		h.churn.problems(now.at), a.waitProblems(time.Now()))
+	h := a.opts.History
+	measured := metrics.Active(now.s, h.hourAgo())
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
-		all = append(all, dropProblems(now, &before)...)
+		measured = append(measured, dropProblems(now, &before)...)
 	}
-	for i := range all {
-		all[i].Link = cmp.Or(all[i].Link, "/settings")
-	}
-	return append([]Problem{}, all...) // an empty list must not be null in JSON
+	return a.opts.Problems.Report(a.opts.Ready(), measured)
 }
 
-// isCurrent reports whether an active alert belongs in the list of problems, given those that the
-// node's components report.
-func isCurrent(alert string, reported []Problem) bool {
-	switch alert {
-	case "SubscribersFallBehind": // needs hours of history, and waitProblems names the cause
-		return false
-	case "RocketMQBrokerFailed": // would outlast the outage by an hour
-		return slices.ContainsFunc(reported, func(p Problem) bool {
-			return p.Name == "RocketMQBrokerUnavailable" || p.Name == "RocketMQBrokerUnreachable"
-		})
+// addProblemSources reports the problems that follow from the clients' events and waiting messages.
+func (a *Admin) addProblemSources() {
+	h := a.opts.History
+	for _, find := range []func(time.Time) []Problem{h.refusals.problems, h.flapping.problems, h.churn.problems, a.waitProblems} {
+		a.opts.Problems.AddSource(health.Clients, func() []Problem { return find(time.Now()) })
 	}
-	return true
 }
 
 // healthOf summarizes a result of Admin.problems.
@@ -76,13 +52,6 @@ func healthOf(all []Problem) string {
 		return HealthCritical
 	}
 	return HealthWarning
-}
-
-func alertLink(name string) string {
-	if name == "ConnectionsNearLimit" || name == "AcceptErrors" {
-		return "/clients"
-	}
-	return "/storage"
 }
 
 // dropCause is one way in which the node can lose a message.
@@ -132,10 +101,8 @@ func dropProblems(now, before *sample) []Problem {
 	if counts == nil {
 		return nil
 	}
-	return []Problem{{
-		Name: "MessagesDropped", Link: "/activity?what=not+sent", Hint: strings.Join(hints, "; "),
-		Text: fmt.Sprintf("messages were dropped in the last %s: %s", seconds(now.at.Sub(before.at)), strings.Join(counts, ", ")),
-	}}
+	text := fmt.Sprintf("messages were dropped in the last %s: %s", seconds(now.at.Sub(before.at)), strings.Join(counts, ", "))
+	return []Problem{health.MessagesDropped.New(text).WithHint(strings.Join(hints, "; "))}
 }
 
 func seconds(d time.Duration) string {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
@@ -86,11 +87,7 @@ func (c *churn) problems(now time.Time) []Problem {
 	if n == 0 {
 		return nil
 	}
-	return []Problem{{
-		Name: "ShortConnections", Link: "/activity?what=" + disconnected,
-		Text: fmt.Sprintf("connections from %s%s keep ending without DISCONNECT: %s, with changing client IDs such as %q",
-			from.host, andOthers(n, "source"), worst.streak, worst.client),
-		Hint: "if this is one client, find out why it keeps reconnecting, and give it a fixed client ID; " +
-			"if several devices share the address, make them send DISCONNECT before they sleep",
-	}}
+	text := fmt.Sprintf("connections from %s%s keep ending without DISCONNECT: %s, with changing client IDs such as %q",
+		from.host, andOthers(n, "source"), worst.streak, worst.client)
+	return []Problem{health.ShortConnections.New(text).WithLink("/activity?what=" + disconnected)}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
@@ -109,14 +110,11 @@ func (f *flapping) problems(now time.Time) []Problem {
 	if n == 0 {
 		return nil
 	}
-	p := Problem{
-		Name: "Flapping", Link: "/activity?client=" + url.QueryEscape(id), Hint: worst.remedy(),
-		Text: fmt.Sprintf("client %q%s keeps reconnecting: %s", id, andOthers(n, "client"), worst),
-	}
+	text := fmt.Sprintf("client %q%s keeps reconnecting: %s", id, andOthers(n, "client"), worst)
 	if f.untracked > 0 {
-		p.Text += fmt.Sprintf("; %s of further clients could not be tracked", plural(f.untracked, "connect"))
+		text += fmt.Sprintf("; %s of further clients could not be tracked", plural(f.untracked, "connect"))
 	}
-	return []Problem{p}
+	return []Problem{health.Flapping.New(text).WithHint(worst.remedy()).WithLink("/activity?client=" + url.QueryEscape(id))}
 }
 
 func (s streak) String() string {

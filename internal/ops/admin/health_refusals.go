@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
@@ -27,7 +28,10 @@ const (
 )
 
 // refusalKind is an operation that the node can refuse.
-type refusalKind struct{ what, problem, noun, hint string }
+type refusalKind struct {
+	what, noun string
+	problem    *health.Kind
+}
 
 const (
 	refusedConnect = iota
@@ -36,14 +40,9 @@ const (
 )
 
 var refusalKinds = [...]refusalKind{
-	refusedConnect: {session.ReportRefused, "ConnectsRefused", "connect", "look up the reason in docs/reference/log-messages.md"},
-	refusedPublish: {
-		session.ReportPublishRefused, "PublishesRefused", "publish", "run rocketmqtt explain with the topic to see the rule or limit",
-	},
-	refusedSubscription: {
-		session.ReportSubscriptionRefused, "SubscriptionsRefused", "subscription",
-		"the events show the rule or limit; see docs/guides/permissions.md",
-	},
+	refusedConnect:      {session.ReportRefused, "connect", health.ConnectsRefused},
+	refusedPublish:      {session.ReportPublishRefused, "publish", health.PublishesRefused},
+	refusedSubscription: {session.ReportSubscriptionRefused, "subscription", health.SubscriptionsRefused},
 }
 
 // refusals tracks the clients that the node is refusing.
@@ -204,7 +203,5 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		text += fmt.Sprintf(", most recently %q", top.subject)
 	}
 	text += andOthers(len(latest), "reason")
-	return Problem{
-		Name: kind.problem, Text: text, Hint: cmp.Or(top.hint, kind.hint), Link: "/activity?what=" + url.QueryEscape(kind.what),
-	}, true
+	return kind.problem.New(text).WithHint(top.hint).WithLink("/activity?what=" + url.QueryEscape(kind.what)), true
 }

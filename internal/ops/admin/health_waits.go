@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -58,17 +59,18 @@ func (a *Admin) waitProblems(now time.Time) (all []Problem) {
 // describeWait names what an overdue reader is waiting for, and the last error.
 func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 	what, hint := a.describeCause(t, now)
-	p, verb := Problem{Name: "MessagesWaiting", Hint: hint, Link: t.link()}, "is behind"
+	kind, verb := health.MessagesWaiting, "is behind"
 	switch {
 	case t.Cause == waiting.Receiver && store.KindOf(t.name) != store.KindProgram:
-		p.Name = "BridgeLagging"
+		kind = health.BridgeLagging
 	case t.Cause.IsSubscriber() && t.isStalled(now):
-		p.Name, verb = "SubscriberStalled", "is stalled"
+		kind, verb = health.SubscriberStalled, "is stalled"
 	case (t.Cause.IsSubscriber() || t.Cause == waiting.CatchUp) && t.isGrowing(now):
-		p.Name, verb = "GrowingLag", "is falling behind"
+		kind, verb = health.GrowingLag, "is falling behind"
 	}
-	p.Text = fmt.Sprintf("%s %s: a message has waited about %s for %s", t.subject(), verb, roughly(t.age(now)), what)
-	if p.Name == "GrowingLag" {
+
+	p := kind.New(fmt.Sprintf("%s %s: a message has waited about %s for %s", t.subject(), verb, roughly(t.age(now)), what))
+	if kind == health.GrowingLag {
 		p.Text += fmt.Sprintf(", and the lag has grown from %d to %d log records", t.firstLag, t.Lag)
 	} else if t.Lag > 0 {
 		p.Text += ", with a lag of " + plural(t.Lag, "log record")
@@ -78,7 +80,7 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 	} else if t.Holdup != nil && t.Holdup.Err != "" {
 		p.Text += ": " + t.Holdup.Err
 	}
-	return p
+	return p.WithHint(hint).WithLink(t.link())
 }
 
 // describeCause returns what completes "waiting for", and the remedy.
@@ -117,7 +119,7 @@ func (a *Admin) describeCause(t *trackedWait, now time.Time) (what, hint string)
 	case a.opts.Brokers != nil:
 		return "RocketMQ", checkRocketMQ
 	}
-	return "the broker's disk", store.SlowDiskHint
+	return "the broker's disk", health.SlowDisk.Hint
 }
 
 const (
@@ -165,11 +167,8 @@ func describeReads(all []store.ReadDelay, now time.Time) Problem {
 	d := all[0]
 	queue := fmt.Sprintf("topic %s on RocketMQ broker %s%s", d.Topic, d.Broker, andOthers(len(all), "queue"))
 	age := roughly(now.Sub(d.Since))
-	p := Problem{
-		Name: "MessagesWaiting", Link: "/storage",
-		Text: fmt.Sprintf("a message in %s has waited about %s for this node to read it", queue, age),
-		Hint: "check the load of that broker and of this node, and the network between them",
-	}
+	p := health.MessagesWaiting.New(fmt.Sprintf("a message in %s has waited about %s for this node to read it", queue, age))
+	p.Hint = "check the load of that broker and of this node, and the network between them"
 	if d.Err != nil {
 		p.Text = fmt.Sprintf("this node has been unable to read %s for about %s: %.500s", queue, age, d.Err)
 		p.Hint = "check that this node can reach the broker, and that brokerPermission and the topic's perm allow reading"

@@ -14,7 +14,7 @@ func TestOnlyOperatorsGetWebhookResponses(t *testing.T) {
 		const response = "invalid PIN 1234"
 		s := serve(t, users(t), func(o *admin.Options) {
 			o.Bridges = func() []admin.Bridge { return []admin.Bridge{{Name: "webhook/app", Response: response}} }
-			o.Problems = func() []admin.Problem { return []admin.Problem{{Name: "BridgeDown", Response: response}} }
+			o.Problems.Raise("", admin.Problem{Name: "BridgeDown", Response: response})
 		})
 		for _, path := range []string{"/overview", "/bridges"} {
 			for _, user := range []string{"bob", "alice"} {

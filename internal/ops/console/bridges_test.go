@@ -13,7 +13,7 @@ func TestOnlyOperatorsSeeResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const response = "<b>locked</b> docs/guides/quic.md"
 		b := openWith(t, true, func(o *admin.Options) {
-			o.Problems = func() []admin.Problem { return []admin.Problem{{Name: "BridgeDown", Response: response}} }
+			o.Problems.Raise("", admin.Problem{Name: "BridgeDown", Response: response})
 			o.Bridges = func() []admin.Bridge {
 				return []admin.Bridge{{State: "connected", Error: "status 500", Response: response}}
 			}

@@ -69,12 +69,10 @@ func TestOnlyRemediesLinkToTheManual(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "docs/guides/quic.md" // as a client may call itself
 		b := openWith(t, false, func(o *admin.Options) {
-			o.Problems = func() []admin.Problem {
-				return []admin.Problem{{
-					Name: "Example", Text: "the client " + name + " is stuck",
-					Hint: `docs/guides/go.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
-				}}
-			}
+			o.Problems.Raise("", admin.Problem{
+				Name: "Example", Text: "the client " + name + " is stuck",
+				Hint: `docs/guides/go.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
+			})
 		})
 		b.node.Connect(name)
 		for path, wants := range map[string][]string{

@@ -263,7 +263,7 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 func TestStatusExitsByHealth(t *testing.T) {
 	for want, change := range map[ctl.ExitStatus]func(*admin.Options){
 		3: func(o *admin.Options) {
-			o.Problems = func() []admin.Problem { return []admin.Problem{{Name: "Test", Text: "the cause", Hint: "fix it"}} }
+			o.Problems.Raise("", admin.Problem{Name: "Test", Text: "the cause", Hint: "fix it"})
 		},
 		1: func(o *admin.Options) { o.Ready = func() error { return errors.New("the cause") } },
 	} {

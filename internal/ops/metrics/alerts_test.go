@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
@@ -21,17 +20,16 @@ func TestAlerts(t *testing.T) {
 	}
 	failing, _ := numberedSources()
 	failing.Server.Limit, failing.Store.NearlyFull = failing.Server.Open, true
-	failing.Clients.MaxLag = 1 << 30
-	before := Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}, Clients: session.Snapshot{MaxLag: 1 << 20}}
+	before := Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}}
 	// StoreFull and DiskNearlyFull exclude each other
-	if active, all := len(Active(failing.Snapshot(), before.Snapshot())), len(Alerts()); active != all-1 {
+	if active, all := len(Active(failing.Snapshot(), before.Snapshot())), len(alerts()); active != all-1 {
 		t.Errorf("%d of %d alerts are active when everything has failed", active, all)
 	}
 	words := map[string]rule{}
 	for _, r := range rules() {
 		words[r.name] = r
 	}
-	for _, a := range Alerts() {
+	for _, a := range alerts() {
 		if r := words[a.Name]; a.Text != r.summary || a.Hint != r.remedy {
 			t.Errorf("%s: %q and %q, want %q and %q", a.Name, a.Text, a.Hint, r.summary, r.remedy)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
@@ -377,7 +378,7 @@ func storeDisk() []family {
 	return []family{
 		embedded(gauge, "store_disk_free_bytes", func(s *local.Stats) int64 { return s.DiskFree },
 			"Free space on the disk that holds dataDir, or 0 if it is unknown. Old messages may fill the disk by design, "+
-				"so alert on the problem DiskNearlyFull instead."),
+				"so alert on the problem "+health.DiskNearlyFull.Name+" instead."),
 		embedded(gauge, "store_disk_reserve_bytes", func(s *local.Stats) int64 { return s.DiskReserve },
 			"The diskReserve setting. With less free space, publishes are refused unless deleting old messages makes room."),
 		embedded(gauge, "store_full", func(s *local.Stats) int64 { return boolValue(s.Full) },

@@ -13,9 +13,6 @@ import (
 // readingTimeout is half of Prometheus's default scrape timeout.
 const readingTimeout = 5 * time.Second
 
-// NodeStuck is the problem that a scrape reports in place of the values that it could not read.
-const NodeStuck = "NodeStuck"
-
 // reader reads a node's state for scrapes. That takes the locks of all components, and cannot be
 // canceled. It therefore runs on a goroutine of its own, which all scrapes share until it returns.
 type reader struct {
@@ -39,7 +36,7 @@ func (r *reader) read() (s *Snapshot, problems []string) {
 	if names := current.problems.Load(); names != nil {
 		return current.snapshot.Load(), *names
 	}
-	return current.snapshot.Load(), []string{NodeStuck}
+	return current.snapshot.Load(), []string{health.NodeStuck.Name}
 }
 
 // join returns the running reading, or starts one.

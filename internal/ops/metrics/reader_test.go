@@ -30,7 +30,7 @@ func TestStuckNode(t *testing.T) {
 				},
 			}
 			for range 3 {
-				if s, names := r.read(); (s == nil) != (stuck == "snapshot") || !slices.Equal(names, []string{NodeStuck}) {
+				if s, names := r.read(); (s == nil) != (stuck == "snapshot") || !slices.Equal(names, []string{"NodeStuck"}) {
 					t.Errorf("got the problems %v, and a snapshot: %v", names, s != nil)
 				}
 			}

@@ -22,7 +22,7 @@ func rules() []rule { return append(metricRules(), problemRule()) }
 // The range spans the gaps of a problem such as SlowDisk, which shows only around a write.
 func problemRule() rule {
 	covered := []string{"BridgeDown", "BridgeDroppedMessages"}
-	for _, a := range Alerts() {
+	for _, a := range alerts() {
 		covered = append(covered, a.Name)
 	}
 	const critical = "NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid"

@@ -52,7 +52,7 @@ type Options struct {
 	Log       slog.Handler     // receives errors about individual connections
 
 	// Problems receives the result of Snapshot. Only the names of the problems are exposed. They
-	// must be constants, which bounds the number of series.
+	// come from the catalog, which bounds the number of series.
 	Problems func(*Snapshot) []health.Problem
 }
 

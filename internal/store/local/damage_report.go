@@ -289,11 +289,10 @@ func (d *DamageTracker) raiseProblem(saved bool) {
 	if r.Note != "" {
 		text += ". After the repair, " + r.Note
 	}
-	d.problem.Store(&damageProblem{until: r.Time.Add(damageProblemTime), saved: saved, Problem: health.Problem{
-		Name: "DataDamaged", Text: text, Link: "/storage",
-		Hint: fmt.Sprintf("check or replace the disk, and read %s; this problem ends when you delete that directory, or after 7 days",
-			d.reportPath()),
-	}})
+	p := health.DataDamaged.New(text)
+	p.Hint = fmt.Sprintf("check or replace the disk, and read %s; this problem ends when you delete that directory, or after 7 days",
+		d.reportPath())
+	d.problem.Store(&damageProblem{until: r.Time.Add(damageProblemTime), saved: saved, Problem: p})
 }
 
 // Problems returns the problem that describes recent damage, if there is any.

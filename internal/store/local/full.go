@@ -36,7 +36,7 @@ func (r *reclaimer) fullError() error {
 	}
 	text := fmt.Sprintf("the disk is full: %d bytes are free %s and %d are kept in reserve", max(u.Available(), 0), where, u.Reserve)
 	cause, hint := r.explainFull()
-	problem := health.Problem{Name: "StoreFull", Link: "/storage", Text: text + "; " + cause, Hint: hint}
+	problem := health.StoreFull.New(text + "; " + cause).WithHint(hint)
 	err := &fullError{text + "; free space or lower the retention", &health.Error{Err: store.ErrFull, Problem: problem}}
 	r.refusal.Store(err)
 	return err

@@ -107,14 +107,13 @@ func (s *Store) SlowDisk() *health.Problem {
 	if total < slowTotal {
 		return nil
 	}
-	p := &health.Problem{Name: "SlowDisk", Hint: store.SlowDiskHint, Link: "/storage", Critical: speed == store.DiskStalled}
 	longest = longest.Round(100 * time.Millisecond)
-	if p.Critical {
+	p := health.SlowDisk.New(fmt.Sprintf("the disk is slow: a write or sync has taken %v", longest))
+	if speed == store.DiskStalled {
 		p.Text = fmt.Sprintf("the disk has stalled: a write or sync has not returned for %v", longest)
-	} else {
-		p.Text = fmt.Sprintf("the disk is slow: a write or sync has taken %v", longest)
+		p.Critical = true
 	}
-	return p
+	return &p
 }
 
 // logSlowDisk logs when the problem begins and ends. It has a goroutine of its own, because all the
@@ -132,7 +131,7 @@ func (s *Store) logSlowDisk() {
 		case total >= slowTotal && speed > logged:
 			logged = speed
 			s.log.Warn("the disk is slow", "dir", s.opts.Dir, "waited", longest.Round(time.Millisecond),
-				"stalled", speed == store.DiskStalled, "hint", store.SlowDiskHint)
+				"stalled", speed == store.DiskStalled, "hint", health.SlowDisk.Hint)
 		case speed == store.DiskNormal && logged != speed:
 			logged = speed
 			s.log.Info("the disk has had no more slow writes", "dir", s.opts.Dir)

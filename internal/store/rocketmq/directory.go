@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 )
@@ -32,7 +33,8 @@ func (s *Store) Brokers() []BrokerState {
 	all := make([]BrokerState, 0, len(masters))
 	for _, b := range masters {
 		all = append(all, BrokerState{
-			Name: b.Name, Address: b.Addr(), Unavailable: !b.MayWrite(), Full: s.opts.Problems.HasFullDisk(b.Addr()),
+			Name: b.Name, Address: b.Addr(), Unavailable: !b.MayWrite(),
+			Full: s.opts.Problems.IsRaised(health.RocketMQDiskFull, b.Addr()),
 		})
 	}
 	return all

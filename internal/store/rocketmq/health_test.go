@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -31,8 +32,8 @@ func publishAndWait(t *testing.T, s store.Log, topic string) testkit.Result {
 	return done.Wait(1)[0]
 }
 
-func reports(p *cluster.Problems, text string) bool {
-	return strings.Contains(strings.Join(p.Lines(), "\n"), text)
+func reports(p *health.Tracker, text string) bool {
+	return strings.Contains(strings.Join(health.Lines(p.Public()), "\n"), text)
 }
 
 func TestMasterWithoutItsSlave(t *testing.T) {
@@ -49,10 +50,10 @@ func TestMasterWithoutItsSlave(t *testing.T) {
 				t.Errorf("the message was stored %d times, and %d brokers failed", n, s.stats.BrokersFailed.Load())
 			}
 			if !reports(s.opts.Problems, "FLUSH_SLAVE_TIMEOUT") {
-				t.Errorf("the problems are %q", s.opts.Problems.Lines())
+				t.Errorf("the problems are %q", health.Lines(s.opts.Problems.Public()))
 			}
 			b.Repair()
-			testutil.Eventually(t, "the problem ends", func() bool { return len(s.opts.Problems.Lines()) == 0 })
+			testutil.Eventually(t, "the problem ends", func() bool { return len(s.opts.Problems.Public()) == 0 })
 		})
 	}
 }
@@ -101,7 +102,7 @@ func TestFullBrokerRecoversOnlyByAWrite(t *testing.T) {
 		testutil.Must(t, publishAndWait(t, s, topic).Err)
 		time.Sleep(20 * time.Second)
 		if s.queue(t, topic) == home || !reports(s.opts.Problems, "broker-b") {
-			t.Errorf("the full broker has recovered; the problems are %q", s.opts.Problems.Lines())
+			t.Errorf("the full broker has recovered; the problems are %q", health.Lines(s.opts.Problems.Public()))
 		}
 		f.Brokers[1].Repair()
 		testutil.Eventually(t, "the topic returns without traffic", func() bool { return s.queue(t, topic) == home })
@@ -122,8 +123,9 @@ func TestErrorOfATopicDoesNotFailItsBroker(t *testing.T) {
 		}
 		s := startStore(t, f, Options{})
 		err := publishAndWait(t, s, topicOn(t, s, "broker-b", 0)).Err
-		if failed := s.stats.BrokersFailed.Load(); err == nil || failed != 0 || len(s.opts.Problems.Lines()) > 0 {
-			t.Errorf("the publish returned %v, %d brokers failed, and the problems are %q", err, failed, s.opts.Problems.Lines())
+		if failed := s.stats.BrokersFailed.Load(); err == nil || failed != 0 || len(s.opts.Problems.Public()) > 0 {
+			t.Errorf("the publish returned %v, %d brokers failed, and the problems are %q", err, failed,
+				health.Lines(s.opts.Problems.Public()))
 		}
 	})
 }
@@ -170,7 +172,7 @@ func TestPromotionStrandsNoMessage(t *testing.T) {
 					testutil.Must(t, err)
 				}
 				if reports(s.opts.Problems, "does not serve") != c.denied {
-					t.Errorf("the problems are %q", s.opts.Problems.Lines())
+					t.Errorf("the problems are %q", health.Lines(s.opts.Problems.Public()))
 				}
 			})
 		})

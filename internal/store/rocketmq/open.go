@@ -34,6 +34,7 @@ import (
 // available or o.Context is done.
 func Open(o Options) (*Store, error) {
 	o = o.withDefaults()
+	o.Problems = o.Problems.Scope()
 	ids, err := message.NewIDs(o.Address, os.Getpid())
 	if err != nil {
 		return nil, fmt.Errorf("localAddress: %w", err)
@@ -51,7 +52,8 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
 	s.retirer.Start(retire.Views{SystemLogs: s.nodeLogs, Sessions: s.SessionLog(), Retained: s.Messages})
-	o.Problems.Include(func() []health.Problem { return append(s.outages(), s.retirer.Problems()...) })
+	o.Problems.AddSource(health.RocketMQ, s.outages)
+	o.Problems.AddSource(health.RocketMQ, s.retirer.Problems)
 	s.cluster.WarnAboutProxy()
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
@@ -155,7 +157,7 @@ func (s *Store) Accepting() error {
 func (s *Store) Durability() (powerLoss bool, text string) { return s.cluster.Durability() }
 
 // awaitRocketMQ retries the startup steps that need RocketMQ until they succeed. It logs which step
-// is blocked, while cluster.Problems logs the underlying cause.
+// is blocked, while Options.Problems logs the underlying cause.
 func (s *Store) awaitRocketMQ(ctx context.Context) error {
 	reason, loggedAt := "", time.Time{}
 	for {
@@ -276,9 +278,10 @@ func (s *Store) CloseWithin(timeout time.Duration) error {
 	return s.closed
 }
 
-// stop stops all goroutines and closes the index.
+// stop ends the store's problems, stops all goroutines and closes the index.
 func (s *Store) stop() {
 	s.consumer.StopTailing()
+	s.opts.Problems.Close()
 	s.cancel()
 	s.cluster.Tasks.Wait()
 	s.consumer.CloseIndex()

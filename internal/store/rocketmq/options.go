@@ -6,11 +6,11 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -27,9 +27,10 @@ type Options struct {
 	Dir    string
 	Logger *slog.Logger
 
-	// Problems collects the error responses that Client receives from RocketMQ, so that health
-	// checks can report them while Open is still waiting. If it is nil, the store creates its own.
-	Problems *cluster.Problems
+	// Problems receives the store's problems, from the start of Open until the store closes. Client
+	// should report to the same tracker; see cluster.ObserveError. If it is nil, the store creates
+	// its own.
+	Problems *health.Tracker
 
 	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]
 	// SessionExpiry is the maximum session expiry interval. It is used only to log a warning if it
@@ -108,7 +109,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	if o.Problems == nil {
-		o.Problems = cluster.NewProblems(o.Logger)
+		o.Problems = health.NewTracker(o.Logger)
 	}
 	if o.Prefix == "" {
 		o.Prefix = registry.DefaultPrefix

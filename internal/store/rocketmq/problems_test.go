@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -25,7 +26,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	defer client.Close()
 	out := &testkit.LogBuffer{}
 	log := slog.New(slog.NewTextHandler(out, nil))
-	problems := cluster.NewProblems(log)
+	problems := health.NewTracker(log)
 	opened := make(chan *Store)
 	began := time.Now()
 	go func() {
@@ -69,12 +70,12 @@ func TestProblemsOfARealBroker(t *testing.T) {
 		t.Errorf("typed/x goes to topic %s", got)
 	}
 	expectProblem("is not configured for normal messages", "topic=typed", "type=FIFO", "another first-level topic")
-	if all := strings.Join(problems.Lines(), "\n"); strings.Contains(all, "topic=") {
+	if all := strings.Join(health.Lines(problems.Public()), "\n"); strings.Contains(all, "topic=") {
 		t.Errorf("the health check exposes topic names: %s", all)
 	}
 }
 
 // hasProblem reports whether the description of any ongoing problem contains the given text.
-func hasProblem(t *cluster.Problems, what string) bool {
-	return strings.Contains(strings.Join(t.Lines(), "\n"), what)
+func hasProblem(t *health.Tracker, what string) bool {
+	return strings.Contains(strings.Join(health.Lines(t.Public()), "\n"), what)
 }

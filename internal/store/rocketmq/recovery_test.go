@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -42,7 +43,7 @@ func TestBrokerRecoversWithoutTraffic(t *testing.T) {
 		s := startStore(t, f, Options{})
 		topic := topicOn(t, s, "broker-b", 0)
 		q := s.queue(t, topic)
-		problems := func() string { return strings.Join(s.opts.Problems.Lines(), "\n") }
+		problems := func() string { return strings.Join(health.Lines(s.opts.Problems.Public()), "\n") }
 
 		broken.Store(true)
 		testutil.Eventually(t, "reads fail without a request", func() bool {

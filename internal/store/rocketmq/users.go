@@ -9,6 +9,7 @@ func (s *Store) newUserLog() *userlog.Log {
 	}
 	return userlog.New(userlog.Options{
 		Cluster: s.cluster, Registry: s.registry, IDs: s.ids, Clock: s.opts.Clock, Topic: s.opts.Prefix.Users(), List: s.opts.Users,
+		Problems: s.opts.Problems,
 		Skipped:  &s.stats.NotRegistered,
 		OldNodes: func() bool { return !s.SessionLog().AllFollowMoves() }, // both came after 0.4
 	})

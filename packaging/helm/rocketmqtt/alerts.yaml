@@ -122,7 +122,7 @@ groups:
           summary: "RocketMQ contains messages that cannot be read."
           description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the node's log for the queue and the offset."
       - alert: RocketmqttProblem
-        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|SubscribersFallBehind|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
+        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
         for: 5m
         labels: {severity: '{{ if match "^(NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid)$" $labels.name }}critical{{ else }}warning{{ end }}'}
         annotations:

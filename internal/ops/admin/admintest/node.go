@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -105,7 +106,7 @@ func Start(t testing.TB, o Options) *Node {
 		Bans: bans, Topics: topics, Log: log, LogLevel: new(loglevel.Override), RequestBytes: 1000 * admin.RequestSize,
 		Settings: func() []admin.Setting { return []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}} },
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.store.Accepting, Backlogs: n.store.Backlogs,
-		Problems:   func() []admin.Problem { return nil },
+		Problems:   health.NewTracker(nil),
 		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
 	}
 	if o.Admin != nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
@@ -70,7 +71,7 @@ func (c *Cluster) WatchProblems() {
 		}
 		k.checkTopicTypes()
 		k.checkSharedPulls()
-		c.opts.Problems.resolveOld(addrs)
+		expireProblems(c.opts.Problems, addrs)
 
 		syncutil.Sleep(c.Context, wait)
 	}
@@ -117,9 +118,9 @@ func (c *checker) checkClock(b *Broker, check *clockCheck) {
 
 	t := c.cluster.opts.Problems
 	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
-		t.report(clockSkewed, addr, "", "broker", b.Name, "address", addr, "ahead", ahead.Round(time.Minute))
+		raise(t, health.RocketMQClockSkewed, addr, "", "broker", b.Name, "address", addr, "ahead", ahead.Round(time.Minute))
 	} else {
-		t.resolve(clockSkewed, addr)
+		t.Clear(health.RocketMQClockSkewed, addr)
 	}
 }
 
@@ -164,7 +165,7 @@ func (c *checker) checkTopicTypes() {
 
 		r := c.cluster.KnownTopic(topic)
 		if r == nil || !r.IsPresent() {
-			c.cluster.opts.Problems.resolve(typeNotNormal, topic)
+			c.cluster.opts.Problems.Clear(health.RocketMQTopicNotNormal, topic)
 			continue
 		}
 
@@ -192,9 +193,9 @@ func (c *checker) checkTopicType(topic string, b *Broker) bool {
 	case err != nil:
 		return false
 	case acceptsNormalMessages(conf.MessageType):
-		c.cluster.opts.Problems.resolve(typeNotNormal, topic)
+		c.cluster.opts.Problems.Clear(health.RocketMQTopicNotNormal, topic)
 	default:
-		c.cluster.opts.Problems.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType,
+		raise(c.cluster.opts.Problems, health.RocketMQTopicNotNormal, topic, "", "topic", topic, "type", conf.MessageType,
 			"broker", b.Name, "address", b.Addr())
 	}
 	return true
@@ -219,19 +220,19 @@ func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 	}
 
 	if err != nil && IsUnreachable(err) {
-		c.opts.Problems.report(noNamesrv, where, hintFor(err), "err", err)
+		raise(c.opts.Problems, health.RocketMQNameServersDown, where, hintFor(err), "err", err)
 		return
 	}
-	c.opts.Problems.resolve(noNamesrv, where)
+	c.opts.Problems.Clear(health.RocketMQNameServersDown, where)
 	if err != nil {
 		return
 	}
 
 	for _, b := range info.Brokers {
 		if b.Addrs[masterID] != "" {
-			c.opts.Problems.resolve(noBroker, where)
+			c.opts.Problems.Clear(health.RocketMQHasNoBroker, where)
 			return
 		}
 	}
-	c.opts.Problems.report(noBroker, where, "")
+	raise(c.opts.Problems, health.RocketMQHasNoBroker, where, "")
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -56,7 +57,7 @@ type Options struct {
 	Log      *throttle.Logger
 	Context  context.Context // canceled when the store closes
 	Stats    *Stats
-	Problems *Problems
+	Problems *health.Tracker
 	Clock    func() time.Time
 
 	// Name is the RocketMQ cluster to use. If it is empty, all registered brokers are used.

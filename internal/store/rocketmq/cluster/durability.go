@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
-
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
@@ -233,18 +232,15 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if b.ask().isReady(time.Now()) && !c.opts.Problems.HasFullDisk(b.Addr()) && !b.IsRetired() {
+		if b.ask().isReady(time.Now()) && !c.opts.Problems.IsRaised(health.RocketMQDiskFull, b.Addr()) && !b.IsRetired() {
 			return nil
 		}
 	}
 
-	p := nodehealth.Problem{
-		Name: "RocketMQUnavailable", Text: "no RocketMQ broker is accepting messages", Link: "/storage",
-		Hint: "run rocketmqtt doctor to find the cause",
-	}
+	p := health.RocketMQUnavailable.New("no RocketMQ broker is accepting messages").WithHint("run rocketmqtt doctor to find the cause")
 	if len(masters) == 0 {
 		p.Text = "no RocketMQ broker is registered with the name servers"
-	} else if causes := c.opts.Problems.List(); len(causes) > 0 {
+	} else if causes := c.opts.Problems.List(health.RocketMQ); len(causes) > 0 {
 		var texts, hints []string
 		for _, cause := range causes {
 			texts = append(texts, cause.Text)
@@ -253,5 +249,5 @@ func (c *Cluster) Accepting() error {
 		p.Text = p.Text + ": " + strings.Join(texts, ", and ")
 		p.Hint = strings.Join(slices.Compact(hints), "; ")
 	}
-	return &nodehealth.Error{Problem: p}
+	return &health.Error{Problem: p}
 }

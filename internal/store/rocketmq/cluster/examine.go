@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -40,7 +41,7 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 	if err != nil {
 		hint := hintFor(err)
 		if hint == "" {
-			hint = noNamesrv.info().hint
+			hint = health.RocketMQNameServersDown.Hint
 		}
 		return []Finding{{LevelError, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
 	}
@@ -49,7 +50,7 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 		{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))},
 	}
 	if len(info.Brokers) == 0 {
-		return append(all, Finding{LevelError, noBroker.info().text, noBroker.info().hint})
+		return append(all, Finding{LevelError, health.RocketMQHasNoBroker.Warning, health.RocketMQHasNoBroker.Hint})
 	}
 
 	// The brokers are queried in parallel, but reported in the order of their names.
@@ -85,7 +86,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 		return []Finding{
 			{
 				LevelError, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err),
-				brokerUnreachable.info().hint,
+				health.RocketMQBrokerUnreachable.Hint,
 			},
 		}
 	case err != nil:
@@ -102,7 +103,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= maxClockSkew {
 			all = append(all, Finding{
 				LevelError, fmt.Sprintf("the clock of broker %s differs from the local clock by %v",
-					name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint,
+					name, time.Until(found).Round(time.Minute)), health.RocketMQClockSkewed.Hint,
 			})
 		}
 		return append(all, examineSettings(ctx, client, name, addr)...)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
@@ -33,7 +34,7 @@ func newCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	if o.Problems == nil {
-		o.Problems = NewProblems(nil)
+		o.Problems = health.NewTracker(nil)
 	}
 	o.Client, o.Context, o.Stats, o.Clock = client, ctx, new(Stats), time.Now
 	o.Log = throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now)

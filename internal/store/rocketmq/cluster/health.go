@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
@@ -150,15 +150,15 @@ func (c *Cluster) Health() (all []Health) {
 // Outages returns a problem for each broker because of which this node refuses or delays clients.
 // failing has the errors of the brokers whose system logs cannot be read or written. The result is
 // derived from the state that causes the refusals, so it ends with them.
-func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) {
+func (c *Cluster) Outages(failing map[*Broker]error) (all []health.Problem) {
 	for _, b := range c.allBrokers() {
 		j := b.ask()
 		what := "is not responding"
 		switch err := cmp.Or(failing[b], j.refusal()); {
 		case b.IsRetired() && failing[b] == nil:
 			continue
-		case c.opts.Problems.has(brokerUnreachable, b.Addr()): // that problem names the broker
-			continue
+		case c.opts.Problems.IsRaised(health.RocketMQBrokerUnreachable, b.Addr()):
+			continue // that problem names the broker
 		case j.state().isDown() || (err != nil && IsUnreachable(err)):
 		case j.state().isFailedOver() || err != nil:
 			what = "is rejecting requests"
@@ -166,11 +166,8 @@ func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) 
 			continue
 		}
 
-		all = append(all, nodehealth.Problem{
-			Name: "RocketMQBrokerUnavailable", Link: "/storage",
-			Text: fmt.Sprintf("RocketMQ broker %s %s, so the clients that depend on it are refused or delayed", b.Name, what),
-			Hint: "check that it is running, reachable and writable; if it is lost permanently, see replacedBrokers",
-		})
+		text := fmt.Sprintf("RocketMQ broker %s %s, so the clients that depend on it are refused or delayed", b.Name, what)
+		all = append(all, health.RocketMQBrokerUnavailable.New(text))
 	}
 	return all
 }

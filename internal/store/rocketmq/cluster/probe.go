@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -130,7 +131,7 @@ func (c *Cluster) applyProbe(b *Broker, r probeResult) {
 	}
 
 	if r.err == nil {
-		c.opts.Problems.resolve(brokerUnreachable, r.addr)
+		c.opts.Problems.Clear(health.RocketMQBrokerUnreachable, r.addr)
 	} else if unreachable && b.Listed.Load() && !b.IsRetired() {
 		c.reportUnreachable(b, r.addr, r.err)
 	}
@@ -141,5 +142,5 @@ func (c *Cluster) reportUnreachable(b *Broker, addr string, err error) {
 	if hint == "" && c.Client.IsProxied() {
 		hint = "check that the proxy and the broker are running, and that the proxy can reach the broker"
 	}
-	c.opts.Problems.report(brokerUnreachable, addr, hint, "broker", b.Name, "address", addr, "err", err)
+	raise(c.opts.Problems, health.RocketMQBrokerUnreachable, addr, hint, "broker", b.Name, "address", addr, "err", err)
 }

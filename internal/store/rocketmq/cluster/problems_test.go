@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -15,11 +16,11 @@ import (
 
 // Each problem is logged once when it begins and once when it is resolved. Error responses are
 // classified by the fix that they need.
-func TestProblems(t *testing.T) {
+func TestProblems(t *testing.T) { synctest.Test(t, testProblems) }
+
+func testProblems(t *testing.T) {
 	out := &testkit.LogBuffer{}
-	tr := NewProblems(slog.New(slog.NewTextHandler(out, nil)))
-	now := time.Now()
-	tr.now = func() time.Time { return now }
+	tr := health.NewTracker(slog.New(slog.NewTextHandler(out, nil)))
 	for _, tt := range []struct {
 		e    remoting.ResponseError
 		want []string
@@ -66,36 +67,40 @@ func TestProblems(t *testing.T) {
 	} {
 		tt.e.Addr = "b:1"
 		before := out.Count("\n")
-		tr.ObserveError(&tt.e)
-		tr.ObserveError(&tt.e)
+		ObserveError(tr, &tt.e)
+		ObserveError(tr, &tt.e)
 		if n := out.Count("\n") - before; n != min(len(tt.want), 1) || (!out.HasLine(tt.want...) && n > 0) {
 			t.Errorf("%v: %d lines, want one with %v\n%s", &tt.e, n, tt.want, out.String())
 		}
 	}
-	if n := len(tr.Lines()); n != 7 {
-		t.Errorf("got %d problems, want 7: %q", n, tr.Lines())
+	if n := len(tr.Public()); n != 7 {
+		t.Errorf("got %d problems, want 7: %q", n, health.Lines(tr.Public()))
 	}
 	for i := range 100 { // Clients control the topic names that get denied.
-		tr.ObserveError(&remoting.ResponseError{
+		ObserveError(tr, &remoting.ResponseError{
 			Code: 16, Request: 17, Addr: "b:1",
 			Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i),
 		})
 	}
-	if n := out.Count("right="); n != maxProblemsPerCause {
+	if n := out.Count("right="); n != 20 {
 		t.Errorf("%d lines about missing permissions", n)
 	}
-	now = now.Add(time.Hour)
-	tr.resolveOld(map[string]bool{"b:1": true})
-	if len(tr.Lines()) != 0 || !out.HasLine("accepting messages again", "address=b:1") {
-		t.Errorf("an hour later: %q\n%s", tr.Lines(), out.String())
+	testutil.WaitUntil(time.Now().Add(time.Hour))
+	expireProblems(tr, map[string]bool{"b:1": true})
+	if len(tr.Public()) != 0 || !out.HasLine("accepting messages again", "address=b:1") {
+		t.Errorf("an hour later: %q\n%s", health.Lines(tr.Public()), out.String())
 	}
 }
 
-// The log message of every cause must fit in 80 characters.
-func TestCauseMessagesAreShort(t *testing.T) {
-	for c := noNamesrv; c <= typeNotNormal; c++ {
-		if a := c.info(); a.text == "" || len(a.text) > 80 || len(a.resolved) > 80 {
-			t.Errorf("%d: %+v", c, a)
+// A problem would flap if it expired before this package can observe it again.
+func TestProblemsOutlastTheirObservations(t *testing.T) {
+	for kind, least := range map[*health.Kind]time.Duration{
+		health.RocketMQLessDurable:       MaxWriteTimeout,
+		health.RocketMQMessagesStranded:  3 * strandedRetry,
+		health.RocketMQPermissionMissing: 3 * deniedBackoff,
+	} {
+		if kind.TTL < least {
+			t.Errorf("%s expires after %v, want at least %v", kind.Name, kind.TTL, least)
 		}
 	}
 }
@@ -122,14 +127,14 @@ func TestNoBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
 		out := &testkit.LogBuffer{}
-		s := newCluster(t, p.Server.Addr(), Options{Problems: NewProblems(slog.New(slog.NewTextHandler(out, nil)))})
+		s := newCluster(t, p.Server.Addr(), Options{Problems: health.NewTracker(slog.New(slog.NewTextHandler(out, nil)))})
 		s.noteNameServers(remoting.ClusterInfo{}, nil)
 		s.noteNameServers(remoting.ClusterInfo{}, nil)
 		if n := out.Count("no broker is registered"); n != 1 {
 			t.Errorf("%d lines:\n%s", n, out.String())
 		}
 		testutil.Must(t, s.FetchBrokers(context.Background()))
-		if !out.HasLine("a broker is registered") || len(s.opts.Problems.Lines()) != 0 {
+		if !out.HasLine("a broker is registered") || len(s.opts.Problems.Public()) != 0 {
 			t.Errorf("after a broker registered: %s", out.String())
 		}
 	})

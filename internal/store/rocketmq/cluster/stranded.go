@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
@@ -64,7 +65,7 @@ func (c *Cluster) checkStranded(b *Broker, topics []string, checks map[missingTo
 		switch {
 		case !suspect:
 			delete(checks, m)
-			c.opts.Problems.resolve(messagesStranded, topic+" "+b.Name)
+			c.opts.Problems.Clear(health.RocketMQMessagesStranded, topic+" "+b.Name)
 		case needsCheck && len(due) < maxStrandedChecks:
 			due = append(due, m)
 			checks[m] = &strandedCheck{placement: p}
@@ -141,7 +142,8 @@ func (c *Cluster) restoreStranded(m missingTopic) error {
 	}
 
 	if IsDenied(err) {
-		c.opts.Problems.report(messagesStranded, m.topic+" "+m.broker.Name, "", "topic", m.topic, "broker", m.broker.Name, "queues", queues)
+		raise(c.opts.Problems, health.RocketMQMessagesStranded, m.topic+" "+m.broker.Name, "",
+			"topic", m.topic, "broker", m.broker.Name, "queues", queues)
 	} else if err == nil {
 		c.refreshSoon()
 	}

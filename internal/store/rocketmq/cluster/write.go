@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -95,7 +96,7 @@ func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
 			return
 		}
 	} else if status != remoting.SendOK {
-		c.opts.Problems.report(lessDurable, b.Name, "", "broker", b.Name, "status", DescribeStatus(status))
+		raise(c.opts.Problems, health.RocketMQLessDurable, b.Name, "", "broker", b.Name, "status", DescribeStatus(status))
 	}
 	b.noteResult(writes, err)
 }

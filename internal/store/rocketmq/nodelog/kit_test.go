@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -37,7 +38,7 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx,
-		Stats: &cluster.Stats{}, Problems: cluster.NewProblems(nil), Clock: time.Now,
+		Stats: &cluster.Stats{}, Problems: health.NewTracker(nil), Clock: time.Now,
 		ProbeTopic: registry.DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(map[string]struct{}) {}, Refreshed: func() {},

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -53,7 +54,7 @@ func newWorld(t *testing.T, o Options) *world {
 
 	o.Cluster = cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: t.Context(),
-		Stats: &cluster.Stats{}, Problems: cluster.NewProblems(nil), Clock: time.Now,
+		Stats: &cluster.Stats{}, Problems: health.NewTracker(nil), Clock: time.Now,
 		ProbeTopic: testTopic, QueueFailover: 10 * time.Second, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, NamesReserved: func(map[string]struct{}) {},
 	})

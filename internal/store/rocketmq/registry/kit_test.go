@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -60,7 +61,7 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	c := cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: ctx,
 		Stats:    &n.stats.clusterCounters,
-		Problems: cluster.NewProblems(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(),
+		Problems: health.NewTracker(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(),
 		QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
 		QueuesOf: func(topic string) int32 {
 			if topic == DefaultPrefix.Registry() {

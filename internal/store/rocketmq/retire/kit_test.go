@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -56,7 +56,7 @@ func (w *world) start(options ...func(*rocketmq.Options)) *node {
 	defer cancel()
 	log := slog.New(slog.NewTextHandler(&n.log, nil))
 	n.opts = rocketmq.Options{
-		Client: client, Logger: log, Problems: cluster.NewProblems(log), Dir: w.t.TempDir(), Context: ctx,
+		Client: client, Logger: log, Problems: health.NewTracker(log), Dir: w.t.TempDir(), Context: ctx,
 		Retained: &retain.Limits{}, RouteInterval: 500 * time.Millisecond, TopicQueues: 1,
 	}
 	n.opts.Memory.SessionView, n.opts.Memory.RetainedView = 4<<20, 4<<20
@@ -205,7 +205,7 @@ func (w *world) requireCalm(nodes ...*node) {
 	synctest.Wait()
 	for _, n := range nodes {
 		testutil.Must(w.t, w.verify(n))
-		if problems := n.opts.Problems.Lines(); len(problems) > 0 {
+		if problems := health.Lines(n.opts.Problems.Public()); len(problems) > 0 {
 			w.t.Errorf("problems: %q", problems)
 		}
 		for line := range strings.Lines(n.log.String()) {

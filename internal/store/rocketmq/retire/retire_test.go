@@ -134,7 +134,7 @@ func TestRefusals(t *testing.T) {
 		n, plain := w.start(), w.start(withoutRetained)
 		w.SetDrained("b", true)
 		pass(2 * time.Second)
-		if p := n.opts.Problems.List(); len(p) != 1 || p[0].Name != "RocketMQBrokerDrained" || n.log.Count("a drained broker") != 1 {
+		if p := n.opts.Problems.Public(); len(p) != 1 || p[0].Name != "RocketMQBrokerDrained" || n.log.Count("a drained broker") != 1 {
 			t.Errorf("problems: %+v", p)
 		}
 		refused := func(n *node, from, to, want string) {

@@ -122,11 +122,9 @@ func (r *Retirer) countNeeding(b *cluster.Broker) int {
 func (r *Retirer) Problems() (all []health.Problem) {
 	for _, b := range r.Cluster.Masters() {
 		if queues, writable := r.Cluster.KnownTopic(r.Registry.Topic()).RouteTo(b); len(queues) > 0 && !writable && r.hasQueuesOn(b) {
-			all = append(all, health.Problem{
-				Name: "RocketMQBrokerDrained", Link: "/storage",
-				Text: fmt.Sprintf("RocketMQ broker %s is read-only, but still holds sessions or retained messages", b.Name),
-				Hint: fmt.Sprintf("before you remove it, run: rocketmqtt retire %s --to OTHER_BROKER", b.Name),
-			})
+			text := fmt.Sprintf("RocketMQ broker %s is read-only, but still holds sessions or retained messages", b.Name)
+			hint := fmt.Sprintf("before you remove it, run: rocketmqtt retire %s --to OTHER_BROKER", b.Name)
+			all = append(all, health.RocketMQBrokerDrained.New(text).WithHint(hint))
 		}
 	}
 	return all

@@ -79,12 +79,10 @@ func (l *sessionLog) watchReach() {
 }
 
 func (l *sessionLog) giveBackWork(broker string, e *store.Events) {
-	const hint = "check the network, the firewall and any RocketMQ proxy between this node and the broker"
-	l.k.log.Error("this node cannot use a broker that other nodes can; disconnecting its clients", "broker", broker, "hint", hint)
-	l.impairment.problem.Store(&health.Problem{
-		Name: "NodeImpaired", Hint: hint, Link: "/storage",
-		Text: fmt.Sprintf("this node cannot use RocketMQ broker %s although other nodes can, so it leaves all clients to them", broker),
-	})
+	p := health.NodeImpaired.New(
+		fmt.Sprintf("this node cannot use RocketMQ broker %s although other nodes can, so it leaves all clients to them", broker))
+	l.k.log.Error("this node cannot use a broker that other nodes can; disconnecting its clients", "broker", broker, "hint", p.Hint)
+	l.impairment.problem.Store(&p)
 	e.Impaired(true)
 	// The clients resend their messages elsewhere, and these copies would arrive after newer ones.
 	l.k.producer.SupersedeAll()

@@ -104,7 +104,7 @@ func (n *node) requireUsers(want ...string) {
 
 func (n *node) requireProblems(want ...string) {
 	n.t.Helper()
-	got := n.store.UserLog().Problems()
+	got := n.store.UserLog().Problems.List(health.Users)
 	if !slices.EqualFunc(got, want, func(p health.Problem, name string) bool { return p.Name == name }) {
 		n.t.Fatalf("the problems are %v, want %q", got, want)
 	}

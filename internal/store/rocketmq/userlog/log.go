@@ -52,6 +52,7 @@ type Options struct {
 	Clock    func() time.Time
 	Topic    string
 	List     List
+	Problems *health.Tracker
 	Skipped  *atomic.Int64 // counts the messages that are not valid notes
 	OldNodes func() bool   // reports whether a node of version 0.4 or earlier is alive
 }
@@ -59,8 +60,7 @@ type Options struct {
 // Log implements users.Cluster.
 type Log struct {
 	Options
-	problems health.Registry
-	wake     chan struct{} // signaled by an announcement
+	wake chan struct{} // signaled by an announcement
 
 	notes  *notes.Topic
 	keeper *notes.Keeper
