@@ -118,7 +118,7 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(n.cfg.RocketMQ.NameServers, ";"), err)
 	}
 	n.store = n.rocketmq
-	n.users.Join(n.rocketmq.UserLog())
+	n.users.Join(n.rocketmq.Users())
 	return nil
 }
 

@@ -45,7 +45,7 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.bans = s.keepBans()
-	s.retirer, s.users = s.newRetirer(), s.newUserLog()
+	s.retirer, s.users = s.newRetirer(), s.keepUsers()
 	s.cluster.Tasks.Go(s.cluster.WatchProblems)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
 )
 
 // Options configures a Store. Client, Dir and Logger are required. For the other fields, the zero
@@ -93,8 +93,8 @@ type Options struct {
 	Address netip.Addr
 	Clock   func() time.Time
 
-	Bans  notes.List   // the ban list to share with the other nodes [none]
-	Users userlog.List // may be nil
+	Bans  notes.List    // the ban list to share with the other nodes [none]
+	Users userlist.List // may be nil
 
 	Java java.Settings // coexistence with Java proxies
 

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
 )
 
 // Store implements store.Store on RocketMQ.
@@ -34,16 +34,16 @@ type Store struct {
 	cluster *cluster.Cluster // brokers, topics and queues
 	// Maps first-level topics to RocketMQ topics, and holds the notes that nodes share.
 	registry *registry.Registry
-	producer *produce.Producer // sends messages
-	consumer *consume.Consumer // reads messages
-	java     *java.Proxies     // coexistence with Java proxies
-	logs     *queuelog.Logs    // reads queues and maps their offsets
-	nodeLogs []*nodelog.Log    // the system logs; constant once the store is open
-	retirer  *retire.Retirer   // takes brokers out of service
-	bans     *notes.Keeper     // nil without Options.Bans
-	users    *userlog.Log      // nil without Options.Users
-	losses   losses            // data losses that have been logged
-	barriers barriers          // the callers of AfterDelivery
+	producer *produce.Producer    // sends messages
+	consumer *consume.Consumer    // reads messages
+	java     *java.Proxies        // coexistence with Java proxies
+	logs     *queuelog.Logs       // reads queues and maps their offsets
+	nodeLogs []*nodelog.Log       // the system logs; constant once the store is open
+	retirer  *retire.Retirer      // takes brokers out of service
+	bans     *notes.Keeper        // nil without Options.Bans
+	users    *userlist.Replicator // nil without Options.Users
+	losses   losses               // data losses that have been logged
+	barriers barriers             // the callers of AfterDelivery
 
 	unconsumed func(*store.Message) // see ObserveUnconsumed; may be nil
 

@@ -1,13 +1,13 @@
 package rocketmq
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
+import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
 
-// newUserLog returns nil if the store was opened without a list of users.
-func (s *Store) newUserLog() *userlog.Log {
+// keepUsers returns nil if the store was opened without a list of users.
+func (s *Store) keepUsers() *userlist.Replicator {
 	if s.opts.Users == nil {
 		return nil
 	}
-	return userlog.New(userlog.Options{
+	return userlist.New(userlist.Options{
 		Cluster: s.cluster, Registry: s.registry, IDs: s.ids, Clock: s.opts.Clock, Topic: s.opts.Prefix.Users(), List: s.opts.Users,
 		Problems: s.opts.Problems,
 		Skipped:  &s.stats.NotRegistered,
@@ -15,5 +15,5 @@ func (s *Store) newUserLog() *userlog.Log {
 	})
 }
 
-// UserLog returns the component that shares Options.Users with the other nodes.
-func (s *Store) UserLog() *userlog.Log { return s.users }
+// Users returns the component that shares Options.Users with the other nodes.
+func (s *Store) Users() *userlist.Replicator { return s.users }

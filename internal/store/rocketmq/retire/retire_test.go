@@ -241,7 +241,7 @@ func TestUsersLeaveTheBroker(t *testing.T) {
 			list, err := users.Open(users.Options{})
 			testutil.Must(t, err)
 			n := w.start(func(o *rocketmq.Options) { o.Users = list })
-			list.Join(n.UserLog())
+			list.Join(n.Users())
 			return n, list
 		}
 		n, list := start()

@@ -1,4 +1,4 @@
-package userlog_test
+package userlist_test
 
 import (
 	"cmp"
@@ -60,7 +60,7 @@ func (w *world) start(journal string) *node {
 	o.RouteInterval, o.Memory.SessionView = time.Second, 4<<20
 	n.store, err = rocketmq.Open(o)
 	testutil.Must(w.t, err)
-	n.Join(n.store.UserLog())
+	n.Join(n.store.Users())
 	w.t.Cleanup(n.stop)
 	return n
 }
@@ -104,7 +104,7 @@ func (n *node) requireUsers(want ...string) {
 
 func (n *node) requireProblems(want ...string) {
 	n.t.Helper()
-	got := n.store.UserLog().Problems.List(health.Users)
+	got := n.store.Users().Problems.List(health.Users)
 	if !slices.EqualFunc(got, want, func(p health.Problem, name string) bool { return p.Name == name }) {
 		n.t.Fatalf("the problems are %v, want %q", got, want)
 	}

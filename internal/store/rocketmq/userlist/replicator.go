@@ -1,9 +1,9 @@
-// Package userlog keeps a copy of the list of users on every RocketMQ broker, and merges the other
+// Package userlist keeps a copy of the list of users on every RocketMQ broker, and merges the other
 // nodes' changes from there. See docs/design/users.md.
 //
 // The copies have a topic of their own, because nodes often reread the whole registry. A note in
 // the registry announces that topic, so an installation without users never touches it.
-package userlog
+package userlist
 
 import (
 	"context"
@@ -44,7 +44,7 @@ type List interface {
 	Save() error
 }
 
-// Options configure a Log.
+// Options configure a Replicator.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -57,8 +57,8 @@ type Options struct {
 	OldNodes func() bool   // reports whether a node of version 0.4 or earlier is alive
 }
 
-// Log implements users.Cluster.
-type Log struct {
+// Replicator implements users.Cluster.
+type Replicator struct {
 	Options
 	wake chan struct{} // signaled by an announcement
 
@@ -73,118 +73,118 @@ type Log struct {
 	announcedAt map[string]int64 // by broker, in Unix milliseconds
 }
 
-// New returns a Log. It must be called before the registry is opened.
-func New(o Options) *Log {
-	l := &Log{Options: o, wake: make(chan struct{}, 1), announcedAt: map[string]int64{}}
-	l.notes = notes.New(notes.Options{
+// New returns a Replicator. It must be called before the registry is opened.
+func New(o Options) *Replicator {
+	r := &Replicator{Options: o, wake: make(chan struct{}, 1), announcedAt: map[string]int64{}}
+	r.notes = notes.New(notes.Options{
 		Cluster: o.Cluster, IDs: o.IDs, Name: o.Topic, Skipped: o.Skipped,
-		PollInterval: pollInterval, InUse: l.inUse, DeniedBackoff: deniedBackoff,
+		PollInterval: pollInterval, InUse: r.inUse, DeniedBackoff: deniedBackoff,
 		AcceptDamaged: true, // Each entry has its own checksum, and may be a revocation.
 	})
-	l.keeper = l.notes.Keep(o.List, notes.KeepOptions{
+	r.keeper = r.notes.Keep(o.List, notes.KeepOptions{
 		Tag: tag, Interval: renewInterval, Jitter: renewInterval,
 		Cutoff: func(b *cluster.Broker) int64 { return o.Registry.RenewalCutoff(b).Before },
 	})
 	if o.List.Len() > 0 { // An incomplete list is never saved.
-		l.markComplete()
+		r.markComplete()
 	}
 
 	o.Registry.Notes.OnNote(tag, func(n notes.Note) bool {
-		l.recordAnnouncement(n.Queue.Broker.Name, n.StoredAt)
+		r.recordAnnouncement(n.Queue.Broker.Name, n.StoredAt)
 		return true
 	})
-	o.Registry.Notes.OnLost(l.forgetAnnouncement)
-	return l
+	o.Registry.Notes.OnLost(r.forgetAnnouncement)
+	return r
 }
 
 // markComplete records that this node has the whole list. A part of it could lack a revocation, so
 // it must not be copied to other brokers.
-func (l *Log) markComplete() {
-	l.complete.Store(true)
-	l.keeper.StartRenewing()
+func (r *Replicator) markComplete() {
+	r.complete.Store(true)
+	r.keeper.StartRenewing()
 }
 
 // Start reads the list, so that a node does not admit users that were revoked while it was down. If
 // that fails, it raises a problem and keeps trying in the background.
-func (l *Log) Start(ctx context.Context) {
+func (r *Replicator) Start(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	_, err := l.search(ctx, func(ctx context.Context, q *cluster.Queue) error { return l.Registry.ReadNotesOnce(ctx, q.Broker) })
-	if l.inUse() {
-		_, err = l.read(ctx, startTimeout)
+	_, err := r.search(ctx, func(ctx context.Context, q *cluster.Queue) error { return r.Registry.ReadNotesOnce(ctx, q.Broker) })
+	if r.inUse() {
+		_, err = r.read(ctx, startTimeout)
 	}
-	l.reportRead(err)
-	l.Cluster.Tasks.Go(l.watch)
-	l.Cluster.Tasks.Go(l.maintain)
+	r.reportRead(err)
+	r.Cluster.Tasks.Go(r.watch)
+	r.Cluster.Tasks.Go(r.maintain)
 }
 
-func (l *Log) inUse() bool { return l.announced.Load() || l.List.Len() > 0 }
+func (r *Replicator) inUse() bool { return r.announced.Load() || r.List.Len() > 0 }
 
 // HasList implements users.Cluster.
-func (l *Log) HasList() bool { return l.complete.Load() || (l.searched.Load() && !l.inUse()) }
+func (r *Replicator) HasList() bool { return r.complete.Load() || (r.searched.Load() && !r.inUse()) }
 
 // HasOldNodes implements users.Cluster.
-func (l *Log) HasOldNodes() bool { return l.OldNodes() }
+func (r *Replicator) HasOldNodes() bool { return r.OldNodes() }
 
 // CatchUp implements users.Cluster.
-func (l *Log) CatchUp(ctx context.Context, toAdd bool) (current bool, err error) {
+func (r *Replicator) CatchUp(ctx context.Context, toAdd bool) (current bool, err error) {
 	timeout := catchUpTimeout
 	if toAdd {
 		timeout = writeTimeout // the topic may have to be created
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if !toAdd && !l.inUse() {
-		all, err := l.search(ctx, l.Registry.ReadNotes)
-		if !l.inUse() {
+	if !toAdd && !r.inUse() {
+		all, err := r.search(ctx, r.Registry.ReadNotes)
+		if !r.inUse() {
 			return all, err
 		}
 	}
-	return l.read(ctx, stragglerTimeout)
+	return r.read(ctx, stragglerTimeout)
 }
 
 // read merges the copies up to their current ends. Once it has read one, it waits for the others
 // for at most linger.
-func (l *Log) read(ctx context.Context, linger time.Duration) (all bool, err error) {
-	copies, err := l.findCopies(ctx)
+func (r *Replicator) read(ctx context.Context, linger time.Duration) (all bool, err error) {
+	copies, err := r.findCopies(ctx)
 	if err != nil {
 		return false, err
 	}
 
-	catchUp := func(ctx context.Context, q *cluster.Queue) error { return l.notes.Follow(q).CatchUp(ctx) }
-	results := notes.OnAll(ctx, copies, notes.Stragglers{Timeout: linger, Ignore: l.isUnreadable}, catchUp)
-	if err := results.Err(); err != nil || l.complete.Load() {
+	catchUp := func(ctx context.Context, q *cluster.Queue) error { return r.notes.Follow(q).CatchUp(ctx) }
+	results := notes.OnAll(ctx, copies, notes.Stragglers{Timeout: linger, Ignore: r.isUnreadable}, catchUp)
+	if err := results.Err(); err != nil || r.complete.Load() {
 		return results.AllSucceeded(), err
 	}
 
 	for _, q := range copies {
 		// The copy that has been read may be new, or may have missed changes during an outage.
-		err := l.notes.Follow(q).Err()
-		if errors.Is(err, notes.ErrUnread) || (err != nil && q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0) {
+		err := r.notes.Follow(q).Err()
+		if errors.Is(err, notes.ErrUnread) || (err != nil && q.Broker.Listed.Load() && r.announced.Load() && r.List.Len() == 0) {
 			return false, fmt.Errorf("broker %s: %w", q.Broker.Name, err)
 		}
 	}
-	l.markComplete()
+	r.markComplete()
 	return results.AllSucceeded(), nil
 }
 
-func (l *Log) isUnreadable(q *cluster.Queue) bool { return l.notes.Follow(q).IsFailing() }
+func (r *Replicator) isUnreadable(q *cluster.Queue) bool { return r.notes.Follow(q).IsFailing() }
 
 // findCopies returns the queues that hold the copies on all brokers that are in service, and makes
 // sure that they are followed. It creates the topic if needed.
-func (l *Log) findCopies(ctx context.Context) (copies []*cluster.Queue, err error) {
-	t := l.Cluster.HoldTopic(l.Topic, false)
-	defer l.Cluster.ReleaseTopic(t)
+func (r *Replicator) findCopies(ctx context.Context) (copies []*cluster.Queue, err error) {
+	t := r.Cluster.HoldTopic(r.Topic, false)
+	defer r.Cluster.ReleaseTopic(t)
 	if len(t.Queues()) == 0 {
-		if err := l.Cluster.EnsureTopic(ctx, t); err != nil && len(t.Queues()) == 0 {
+		if err := r.Cluster.EnsureTopic(ctx, t); err != nil && len(t.Queues()) == 0 {
 			return nil, fmt.Errorf("find or create the topic %s (if this node may not, create it with one queue on every broker): %w",
-				l.Topic, err)
+				r.Topic, err)
 		}
 	}
 
 	for _, q := range t.Queues() {
 		if q.Name.ID == 0 && !q.Broker.IsRetired() {
-			l.notes.Follow(q)
+			r.notes.Follow(q)
 			copies = append(copies, q)
 		}
 	}
@@ -193,34 +193,34 @@ func (l *Log) findCopies(ctx context.Context) (copies []*cluster.Queue, err erro
 
 // Write implements users.Cluster. It writes to every broker, and succeeds if one stores all notes.
 // Renewal completes the other copies.
-func (l *Log) Write(ctx context.Context, changes iter.Seq[[]byte]) error {
+func (r *Replicator) Write(ctx context.Context, changes iter.Seq[[]byte]) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	copies, err := l.findCopies(ctx)
-	if err == nil && l.List.Len() == 0 {
-		err = l.announce(ctx)
+	copies, err := r.findCopies(ctx)
+	if err == nil && r.List.Len() == 0 {
+		err = r.announce(ctx)
 	}
 	if err != nil {
 		return err
 	}
 
-	write := func(ctx context.Context, q *cluster.Queue) error { return l.keeper.Write(ctx, q, changes) }
-	return notes.OnAll(ctx, copies, notes.Stragglers{Timeout: stragglerTimeout, Ignore: l.isUnreadable}, write).Err()
+	write := func(ctx context.Context, q *cluster.Queue) error { return r.keeper.Write(ctx, q, changes) }
+	return notes.OnAll(ctx, copies, notes.Stragglers{Timeout: stragglerTimeout, Ignore: r.isUnreadable}, write).Err()
 }
 
 // CopyTo returns once a broker has the whole list, so that another one can be retired. q is the
 // broker's queue of the registry.
-func (l *Log) CopyTo(ctx context.Context, q *cluster.Queue) error {
-	if _, err := l.CatchUp(ctx, false); err != nil || l.List.Len() == 0 {
+func (r *Replicator) CopyTo(ctx context.Context, q *cluster.Queue) error {
+	if _, err := r.CatchUp(ctx, false); err != nil || r.List.Len() == 0 {
 		return err
 	}
 
-	target := l.notes.QueueOn(q.Broker)
+	target := r.notes.QueueOn(q.Broker)
 	switch {
 	case q.Broker.IsRetired():
 		return nil
 	case target == nil:
-		return fmt.Errorf("broker %s does not have the topic %s yet", q.Broker.Name, l.Topic)
+		return fmt.Errorf("broker %s does not have the topic %s yet", q.Broker.Name, r.Topic)
 	}
-	return errors.Join(l.announceOn(ctx, q), l.keeper.CopyTo(ctx, target))
+	return errors.Join(r.announceOn(ctx, q), r.keeper.CopyTo(ctx, target))
 }

@@ -1,4 +1,4 @@
-package userlog_test
+package userlist_test
 
 import (
 	"errors"

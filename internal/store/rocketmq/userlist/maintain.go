@@ -1,4 +1,4 @@
-package userlog
+package userlist
 
 import (
 	"context"
@@ -16,73 +16,73 @@ const (
 )
 
 // watch finds new copies, and reports whether the list can be read.
-func (l *Log) watch() {
-	for ctx := l.Cluster.Context; ; {
+func (r *Replicator) watch() {
+	for ctx := r.Cluster.Context; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.wake:
+		case <-r.wake:
 		case <-time.After(maintainInterval):
 		}
-		if l.inUse() || !l.searched.Load() {
-			_, err := l.CatchUp(ctx, false)
-			l.reportRead(err)
+		if r.inUse() || !r.searched.Load() {
+			_, err := r.CatchUp(ctx, false)
+			r.reportRead(err)
 		}
 	}
 }
 
-func (l *Log) reportRead(err error) {
-	hint := "check that this node can reach RocketMQ, and that its account may read and write the topic " + l.Topic
+func (r *Replicator) reportRead(err error) {
+	hint := "check that this node can reach RocketMQ, and that its account may read and write the topic " + r.Topic
 	neverRead, cutOff := err, error(nil)
-	if l.HasList() {
+	if r.HasList() {
 		neverRead, cutOff = nil, err
 	}
 
 	unavailable := health.UsersUnavailable.New("this node has never read the list of users, so it refuses them as unavailable")
 	stale := health.UsersStale.New("this node uses its last list of users, which may lack new users and revocations")
-	l.Problems.Observe(neverRead, "", unavailable.WithHint(hint), "problem", unavailable.Name)
-	l.Problems.Observe(cutOff, "", stale.WithHint(hint), "problem", stale.Name)
+	r.Problems.Observe(neverRead, "", unavailable.WithHint(hint), "problem", unavailable.Name)
+	r.Problems.Observe(cutOff, "", stale.WithHint(hint), "problem", stale.Name)
 }
 
 // maintain keeps the list in the journal and on every broker. It is separate from watch, because it
 // waits for the disk.
-func (l *Log) maintain() {
+func (r *Replicator) maintain() {
 	notOnDisk := health.UsersNotSaved.New("changes of users apply, but are not saved on this node").
 		WithHint("check the disk that holds dataDir")
 	notInRocketMQ := health.UsersNotSaved.New("RocketMQ lacks changes of users, or is about to delete them").
-		WithHint("keep this node and its dataDir, and check that RocketMQ accepts writes to the topic " + l.Topic)
+		WithHint("keep this node and its dataDir, and check that RocketMQ accepts writes to the topic " + r.Topic)
 	notAccepted := health.UsersNotAccepted.New("some nodes refuse the stored users, and none can change them").
 		WithHint("upgrade all nodes")
 
-	for ctx := l.Cluster.Context; ctx.Err() == nil; {
+	for ctx := r.Cluster.Context; ctx.Err() == nil; {
 		syncutil.Sleep(ctx, maintainInterval)
-		if !l.complete.Load() || l.List.Len() == 0 {
+		if !r.complete.Load() || r.List.Len() == 0 {
 			continue
 		}
-		l.Problems.Observe(l.List.Save(), "disk", notOnDisk, "problem", notOnDisk.Name)
+		r.Problems.Observe(r.List.Save(), "disk", notOnDisk, "problem", notOnDisk.Name)
 		if ctx.Err() != nil {
 			return
 		}
 		round, cancel := context.WithTimeout(ctx, catchUpTimeout)
-		copies, _ := l.findCopies(round) // watch reports the error
-		l.Problems.Observe(l.renewalError(copies, l.announce(round)), "rocketmq", notInRocketMQ, "problem", notInRocketMQ.Name)
-		l.notes.Extend(round, l.usableBrokers())
+		copies, _ := r.findCopies(round) // watch reports the error
+		r.Problems.Observe(r.renewalError(copies, r.announce(round)), "rocketmq", notInRocketMQ, "problem", notInRocketMQ.Name)
+		r.notes.Extend(round, r.usableBrokers())
 		cancel()
 		var old error
-		if l.List.Count() > 0 && l.OldNodes() {
+		if r.List.Count() > 0 && r.OldNodes() {
 			old = errors.New("a node of version 0.4 or earlier is running")
 		}
-		l.Problems.Observe(old, "", notAccepted, "problem", notAccepted.Name)
+		r.Problems.Observe(old, "", notAccepted, "problem", notAccepted.Name)
 	}
 }
 
 // renewalError returns why no copy that can be read is complete and announced.
-func (l *Log) renewalError(copies []*cluster.Queue, unannounced error) (err error) {
+func (r *Replicator) renewalError(copies []*cluster.Queue, unannounced error) (err error) {
 	for _, q := range copies {
-		if l.isUnreadable(q) {
+		if r.isUnreadable(q) {
 			continue
 		}
-		err = l.keeper.RenewalError(q)
+		err = r.keeper.RenewalError(q)
 		if err == nil {
 			return unannounced
 		}
@@ -91,8 +91,8 @@ func (l *Log) renewalError(copies []*cluster.Queue, unannounced error) (err erro
 }
 
 // usableBrokers returns the brokers that have the registry and can take a copy now.
-func (l *Log) usableBrokers() (brokers []*cluster.Broker) {
-	for _, q := range l.Registry.Notes.LiveQueues() {
+func (r *Replicator) usableBrokers() (brokers []*cluster.Broker) {
+	for _, q := range r.Registry.Notes.LiveQueues() {
 		if b := q.Broker; !b.IsRetired() && b.MayRead() {
 			brokers = append(brokers, b)
 		}
