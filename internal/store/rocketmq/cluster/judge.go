@@ -194,7 +194,7 @@ func (j *judge) tick(now time.Time) (start []probe) {
 		if kind == pings || (needsSuccess && isQuiet) {
 			e.startedAt = now
 			start = append(start, probe{kind, now})
-		} else if needsSuccess { // A write probe leaves a record, so the work gets the first chance.
+		} else if needsSuccess { // A write probe leaves a record, so the work may try first.
 			j.probeLater(e, now)
 		}
 	}

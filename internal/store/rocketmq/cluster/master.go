@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// masterInterval is how often a node looks for the new master of a broker that does not respond.
+	// masterInterval is how often a node looks for the new master of a silent broker.
 	masterInterval = time.Second
 	// masterTimeout is shorter than LookupTimeout, so that the next attempt follows soon.
 	masterTimeout = 2 * time.Second
