@@ -9,8 +9,8 @@ import (
 // cannot match.
 //
 // A reader should use the same Query for all its pages, because the store caches the results of
-// index lookups in it. Its fields must not change after the first Read. Concurrent calls to Read
-// may share a Query if they read different queues.
+// index lookups in it. Filters and Match must not change after the first Read. Concurrent calls to
+// Read may share a Query if they read different queues.
 type Query struct {
 	// Filters are MQTT topic filters without $share. A message is wanted if one of them matches.
 	Filters []string

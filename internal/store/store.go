@@ -231,7 +231,7 @@ type Log interface {
 	// are skipped in the same way.
 	//
 	// After ErrUnavailable, the caller should retry later. After ErrPending, it should retry once
-	// q.Ready has been called.
+	// q.Ready has been called. A caller that wants a whole range, and may block, should use Scan.
 	Read(from Position, q *Query, maxBytes int) (recs []Record, next int64, missed int64, err error)
 
 	// Get returns the record at p. It returns ErrExpired if the record is no longer stored, and
