@@ -1,6 +1,8 @@
 package session
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -92,41 +94,54 @@ func (c *Consumer) RestoreRetained(m *store.Message) error {
 
 const maxScans = 64
 
-// scan reads a page of the backlog on the caller's goroutine. Consumers take turns where memory is
-// scarce, because they start together and a page can be a single large message.
-func (c *Consumer) scan(at store.Position, q *store.Query) (recs []store.Record, next int64, err error) {
-	c.m.consumers.scans <- struct{}{}
-	defer func() { <-c.m.consumers.scans }()
-	recs, next, _, err = c.m.opts.Store.Read(at, q, cursor.PageBytes)
-	return recs, next, err
+// limitedReader limits the concurrent reads of consumers. They take turns where memory is scarce,
+// because they start together and a page can be a single large message.
+type limitedReader struct {
+	log   store.PageReader
+	slots chan struct{}
+}
+
+// Read implements store.PageReader.
+func (r limitedReader) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
+	r.slots <- struct{}{}
+	defer func() { <-r.slots }()
+	return r.log.Read(from, q, maxBytes)
 }
 
 // EachUnseenDeletion calls visit for the deletions of retained messages that the session had not
-// reached before Attach. It reads only the start and the end of a large backlog, and skips the
-// queues that are unavailable.
+// reached before Attach. It reads only the start and the end of a large backlog, and skips the rest
+// of a queue that cannot be read, so the caller must conclude nothing from a deletion's absence.
+// Missing one leaves a value in place, whereas waiting would hold up all other messages.
 func (c *Consumer) EachUnseenDeletion(filters []string, visit func(*store.Record)) {
 	const maxPages, lastOffsets = 64, 1000
+	log := limitedReader{c.m.opts.Store, c.m.consumers.scans}
 	query := &store.Query{Filters: filters, Match: func(name string) bool {
 		return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
 	}}
-	for _, at := range c.Before.Cursor {
-		i := slices.IndexFunc(c.ends, func(end store.Position) bool { return end.Queue == at.Queue })
-		for page := 0; i >= 0 && at.Offset < c.ends[i].Offset && page < 2*maxPages; page++ {
-			if page == maxPages {
-				at.Offset = max(at.Offset, c.ends[i].Offset-lastOffsets)
-			}
-			recs, next, err := c.scan(at, query)
-			if err != nil {
-				break
-			}
-			for j := range recs {
-				if recs[j].Retain && len(recs[j].Payload) == 0 {
-					visit(&recs[j])
-				}
-			}
-			at.Offset = next
+
+	for _, from := range c.Before.Cursor {
+		i := slices.IndexFunc(c.ends, func(end store.Position) bool { return end.Queue == from.Queue })
+		if i < 0 {
+			continue
+		}
+		scan := &store.Scan{Log: log, Query: query, From: from, To: c.ends[i].Offset, MaxPages: maxPages}
+		if err := eachDeletion(scan, visit); errors.Is(err, store.ErrPageLimit) {
+			scan.From.Offset = max(scan.From.Offset, scan.To-lastOffsets)
+			_ = eachDeletion(scan, visit) // the search of this queue ends either way
 		}
 	}
+}
+
+func eachDeletion(scan *store.Scan, visit func(*store.Record)) error {
+	for rec, err := range scan.Records(context.Background()) {
+		if err != nil {
+			return err
+		}
+		if rec.Retain && len(rec.Payload) == 0 {
+			visit(rec)
+		}
+	}
+	return nil
 }
 
 // EachImportedChange calls visit for the messages with the RETAIN flag in the imported backlog,
@@ -141,17 +156,13 @@ func (c *Consumer) EachImportedChange(visit func(*store.Record)) {
 		return
 	}
 	defer log.Unwatch(b.Topic)
-	for b.From < b.To {
-		recs, next, err := c.scan(store.Position{Queue: b.Queue, Offset: b.From}, b.Query())
-		if err != nil || next <= b.From {
+	for wrapped, err := range b.Scan(limitedReader{log, c.m.consumers.scans}).Records(context.Background()) {
+		if err != nil {
 			return
 		}
-		for i := range recs {
-			if rec, err := carrier.Unwrap(log, &recs[i]); err == nil && rec.Retain {
-				visit(&rec)
-			}
+		if rec, err := carrier.Unwrap(log, wrapped); err == nil && rec.Retain {
+			visit(&rec)
 		}
-		b.From = next
 	}
 }
 

@@ -105,19 +105,24 @@ func (t *rewindTarget) search(ctx context.Context, end store.Position, query *st
 		return end.Offset, nil
 	}
 	offset, err := t.log.At(end.Queue, t.since)
-	for ; err == nil && offset < end.Offset; err = ctx.Err() {
-		recs, next, _, err := t.log.Read(store.Position{Queue: end.Queue, Offset: offset}, query, cursor.PageBytes)
-		if err != nil || next <= offset {
-			return offset, err
-		}
-		for i := range recs {
-			if recs[i].Order.Time >= t.since {
-				return recs[i].Offset, nil
-			}
-		}
-		offset = next
+	if err != nil {
+		return 0, err
 	}
-	return end.Offset, err
+
+	scan := store.Scan{Log: t.log, Query: query, From: store.Position{Queue: end.Queue, Offset: offset}, To: end.Offset}
+	for rec, err := range scan.Records(ctx) {
+		switch {
+		// The end of an idle queue may have been lost, which must not prevent every rewind. Only
+		// the messages that are known to be older are skipped.
+		case errors.Is(err, store.ErrStalled):
+			return scan.From.Offset, nil
+		case err != nil:
+			return 0, err
+		case rec.Order.Time >= t.since:
+			return rec.Offset, nil
+		}
+	}
+	return end.Offset, nil
 }
 
 // skips reports whether the message at p is older than the target.

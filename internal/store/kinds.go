@@ -190,6 +190,11 @@ func (b Imported) Query() *Query {
 	return &Query{Filters: []string{b.Topic}, Match: func(name string) bool { return name == b.Topic }}
 }
 
+// Scan returns a scan of the backlog's carriers.
+func (b Imported) Scan(log PageReader) *Scan {
+	return &Scan{Log: log, Query: b.Query(), From: Position{Queue: b.Queue, Offset: b.From}, To: b.To}
+}
+
 // Imported returns the part of the session's imported backlog that has not been sent yet. ok is
 // false unless the session still has the pseudo subscription.
 func (s *Session) Imported() (b Imported, ok bool) {

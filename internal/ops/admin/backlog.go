@@ -131,29 +131,24 @@ func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) 
 // addImported adds the messages that were pending when the session was imported. They have no time,
 // so they sort first, which is also when they are sent.
 func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, b store.Imported) error {
-	r := newLogReader(c.store, b.Query())
-	defer r.query.Cancel()
-	for b.From < b.To && c.wantsMore(c.Count) {
-		carriers, next, _, err := r.read(ctx, store.Position{Queue: b.Queue, Offset: b.From})
-		if err != nil || next <= b.From {
-			// this node has not read the queue that far yet
-			return cmp.Or(err, store.ErrUnavailable)
+	for wrapped, err := range b.Scan(c.store).Records(ctx) {
+		// Each message of a page may cost a request, so the deadline is checked for each.
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
 		}
-		for i := 0; i < len(carriers) && ctx.Err() == nil; i++ {
-			if carrier.WasSent(&carriers[i]) {
-				continue
-			}
-			rec, err := carrier.Unwrap(c.store, &carriers[i])
-			if err != nil && !errors.Is(err, store.ErrExpired) {
-				return err
-			}
-			if err == nil && !c.hasExpired(&rec) && missed.UnsentImported(&rec) {
-				c.add(&rec, 0)
-			}
+		if carrier.WasSent(wrapped) {
+			continue
 		}
-		b.From = next
-		if ctx.Err() != nil {
-			return ctx.Err()
+
+		rec, err := carrier.Unwrap(c.store, wrapped)
+		if err != nil && !errors.Is(err, store.ErrExpired) {
+			return err
+		}
+		if err == nil && !c.hasExpired(&rec) && missed.UnsentImported(&rec) {
+			c.add(&rec, 0)
+		}
+		if !c.wantsMore(c.Count) {
+			break
 		}
 	}
 	return nil

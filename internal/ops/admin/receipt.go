@@ -155,29 +155,31 @@ func (a *Admin) searchReceipts(ctx context.Context, client string, p position) (
 	if cursor.AnyUnavailable(a.opts.Store, a.opts.Store.Queues(name), ends) {
 		err = store.ErrUnavailable
 	}
-	r := newLogReader(a.opts.Store, &store.Query{Filters: []string{name}, Match: func(topic string) bool { return topic == name }})
-	defer r.query.Cancel()
+	query := &store.Query{Filters: []string{name}, Match: func(topic string) bool { return topic == name }}
 	for i := 0; i < len(ends) && kind != receipt.Acknowledged; i++ {
-		found, failed := searchQueue(ctx, r, p.time-store.ClockSkew, ends[i])
+		found, failed := a.searchQueue(ctx, query, p.time-store.ClockSkew, ends[i])
 		kind, err = max(kind, found), cmp.Or(err, failed)
 	}
 	return kind, err
 }
 
 // searchQueue is searchReceipts for the part of one queue between a time and an offset.
-func searchQueue(ctx context.Context, r *logReader, since int64, end store.Position) (kind receipt.Kind, err error) {
-	const tailerDelay = 5 * time.Millisecond
-	at := end
-	at.Offset, err = r.store.At(end.Queue, since)
-	for err == nil && at.Offset < end.Offset && kind != receipt.Acknowledged {
-		recs, next, _, failed := r.read(ctx, at)
-		for i := range recs {
-			kind = max(kind, receipt.KindOf(&recs[i]))
-		}
-		if next == at.Offset { // this node has not read its own latest write yet
-			syncutil.Sleep(ctx, tailerDelay)
-		}
-		at.Offset, err = next, failed
+func (a *Admin) searchQueue(ctx context.Context, query *store.Query, since int64, end store.Position) (kind receipt.Kind, err error) {
+	from := end
+	from.Offset, err = a.opts.Store.At(end.Queue, since)
+	if err != nil {
+		return receipt.None, err
 	}
-	return kind, err
+
+	scan := store.Scan{Log: a.opts.Store, Query: query, From: from, To: end.Offset, StallTimeout: store.LongStallTimeout}
+	for rec, err := range scan.Records(ctx) {
+		if err != nil {
+			return kind, err
+		}
+		kind = max(kind, receipt.KindOf(rec))
+		if kind == receipt.Acknowledged {
+			break
+		}
+	}
+	return kind, nil
 }

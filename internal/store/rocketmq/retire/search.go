@@ -8,10 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
 const (
@@ -128,24 +126,29 @@ func (s *search) startOf(q *heldQueue, since int64, positions ...[]store.Positio
 	return from
 }
 
-// hasMessage reports whether q has a wanted message at or after an offset. wants may be nil.
+// hasMessage reports whether q has a wanted message at or after an offset. wants may be nil. An
+// incomplete scan fails the search, so that the broker is never retired on a guess.
 func (s *search) hasMessage(q *heldQueue, from int64, query *store.Query, wants func(*store.Record) bool) bool {
-	for progressed := time.Now(); from < q.end && s.err == nil && len(query.Filters) > 0; {
-		s.watch(q.Name.Topic)
-		recs, next, _, err := s.Consumer.Read(store.Position{Queue: q.Key, Offset: from}, query, readBytes)
-		for i := range recs {
-			if rec := &recs[i]; rec.QoS > 0 && (rec.Expires == 0 || rec.Expires >= s.now) && (wants == nil || wants(rec)) {
-				return true
-			}
-		}
-		s.fail(err)
-		if next > from {
-			from, progressed = next, time.Now()
-		} else {
-			syncutil.Sleep(s.ctx, cluster.MinBackoff)
-			if time.Since(progressed) > stallTimeout {
-				s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
-			}
+	if from >= q.end || s.err != nil || len(query.Filters) == 0 {
+		return false
+	}
+	s.watch(q.Name.Topic)
+	if s.err != nil {
+		return false
+	}
+
+	scan := store.Scan{
+		Log: s.Consumer, Query: query, From: store.Position{Queue: q.Key, Offset: from}, To: q.end,
+		PageBytes: readBytes, StallTimeout: stallTimeout,
+	}
+	for rec, err := range scan.Records(s.ctx) {
+		switch {
+		case errors.Is(err, store.ErrStalled):
+			s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
+		case err != nil:
+			s.fail(err)
+		case rec.QoS > 0 && (rec.Expires == 0 || rec.Expires >= s.now) && (wants == nil || wants(rec)):
+			return true
 		}
 	}
 	return false
