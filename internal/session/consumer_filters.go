@@ -194,7 +194,7 @@ func (c *Consumer) removeFilters(ctx context.Context, skips bool) error {
 	}
 	defer missed.Close()
 	if skips {
-		c.Skipped, err = missed.count(ctx, missed.ends, func(rec *store.Record) bool { return !c.Wants(rec.Topic) })
+		c.Skipped, err = missed.count(ctx, func(rec *store.Record) bool { return !c.Wants(rec.Topic) })
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -61,11 +60,24 @@ func findNextUnsent(ctx context.Context, st store.Store, s *store.Session, b sto
 	if own == nil {
 		return end, nil
 	}
+	next, err := cursor.Locate(st, *own)
+	if err != nil || !st.Clustered() {
+		return next, err
+	}
+
 	// A node of version 0.4 may get the session, and would skip its messages between the carriers.
-	if st.Clustered() {
-		if n, err := missed.count(ctx, []store.Position{end}, func(*store.Record) bool { return true }); n > 0 || err != nil {
-			return end, cmp.Or(err, ErrBacklogPending)
+	// The watch lets this node read up to b.To even if the session's filters are in other queues.
+	if err := missed.watch(b.Topic); err != nil {
+		return end, err
+	}
+	scan := store.Scan{Log: st, Query: missed.Query(), From: next, To: b.To, StallTimeout: store.LongStallTimeout}
+	for rec, err := range scan.Records(ctx) {
+		if err != nil {
+			return end, err
+		}
+		if _, _, unsent := missed.Unsent(rec); unsent {
+			return end, ErrBacklogPending
 		}
 	}
-	return cursor.Locate(st, *own)
+	return next, nil
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -71,28 +72,39 @@ func (p *Missed) Close() {
 // Queues returns the number of queues that may hold missed messages.
 func (p *Missed) Queues() int { return len(p.cursors) }
 
-// Start returns the position at which the session resumes reading its i-th queue. It may block on
-// the network.
-func (p *Missed) Start(i int) (store.Position, error) { return cursor.Locate(p.store, p.cursors[i]) }
+// Scan returns a scan of the session's i-th queue, from where the session resumes reading to where
+// the queue ended when p was created. It may block on the network.
+func (p *Missed) Scan(i int) (*store.Scan, error) {
+	from, err := cursor.Locate(p.store, p.cursors[i])
+	if err != nil {
+		return nil, err
+	}
 
-// count returns the number of missed messages below ends that satisfy ok. It skips the rest of a
-// queue that cannot be read, and then returns an error with the count.
-func (p *Missed) count(ctx context.Context, ends []store.Position, ok func(*store.Record) bool) (n int64, failure error) {
-	query := p.Query()
+	// If the end of the queue is unknown, only a read shows whether it is unavailable or gone.
+	scan := &store.Scan{Log: p.store, Query: p.Query(), From: from, To: store.ReadableEnd}
+	if j := slices.IndexFunc(p.ends, func(end store.Position) bool { return end.Queue == from.Queue }); j >= 0 {
+		scan.To = p.ends[j].Offset
+	}
+	return scan, nil
+}
+
+// count returns the number of missed messages that satisfy ok. It skips the rest of a queue that
+// cannot be read, and then returns an error with the count.
+func (p *Missed) count(ctx context.Context, ok func(*store.Record) bool) (n int64, failure error) {
 	for i := range p.cursors {
-		at, err := p.Start(i)
-		for more := true; more && err == nil && cursor.Below(at, ends); err = cmp.Or(err, ctx.Err()) {
-			var recs []store.Record
-			var next int64
-			recs, next, _, err = p.store.Read(at, query, cursor.PageBytes)
-			for j := range recs {
-				if _, _, unsent := p.Unsent(&recs[j]); unsent && cursor.Below(recs[j].Position, ends) && ok(&recs[j]) {
-					n++
-				}
-			}
-			more, at.Offset = next > at.Offset, next
+		scan, err := p.Scan(i)
+		if err != nil {
+			failure = cmp.Or(failure, err)
+			continue
 		}
-		failure = cmp.Or(failure, err)
+
+		for rec, err := range scan.Records(ctx) {
+			if err != nil {
+				failure = cmp.Or(failure, err)
+			} else if _, _, unsent := p.Unsent(rec); unsent && ok(rec) {
+				n++
+			}
+		}
 	}
 	return n, failure
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -107,5 +108,39 @@ func TestUnseenDeletionsWithIncompleteScan(t *testing.T) {
 			}
 			fault.Store(false)
 		}
+	})
+}
+
+// posingAsCluster is a store that claims to be part of a cluster.
+type posingAsCluster struct{ store.Store }
+
+// Clustered implements store.Store.
+func (posingAsCluster) Clustered() bool { return true }
+
+// A backlog that this node has not received yet does not pass for an empty one.
+func TestMissedWithStalledScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, reads := newBrokerWithShortReads(t)
+		b.sleep("sub", "t/#", 1)
+		b.appendToLog(&store.Message{Topic: "t/a", QoS: 1})
+		end := b.end("t/a")
+		imported := store.Imported{Topic: carrier.Topic("run", 1), Queue: end.Queue, From: end.Offset, To: end.Offset}
+		missed, err := b.m.Missed(b.stored("sub"))
+		testutil.Must(t, err)
+		defer missed.Close()
+
+		expect := func(count int64, countErr, importErr error) {
+			t.Helper()
+			if n, err := missed.count(t.Context(), func(*store.Record) bool { return true }); n != count || !errors.Is(err, countErr) {
+				t.Errorf("counted %d, %v; want %d, %v", n, err, count, countErr)
+			}
+			if _, err := findNextUnsent(t.Context(), posingAsCluster{reads}, b.stored("sub"), imported); !errors.Is(err, importErr) {
+				t.Errorf("the import got %v, want %v", err, importErr)
+			}
+		}
+		reads.stalls.Store(true)
+		expect(0, store.ErrStalled, store.ErrStalled)
+		reads.stalls.Store(false)
+		expect(1, nil, ErrBacklogPending)
 	})
 }

@@ -170,28 +170,25 @@ func (c *backlogCount) addQueue(ctx context.Context, missed *session.Missed, i i
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	at, err := missed.Start(i)
-	if err != nil {
+	scan, err := missed.Scan(i)
+	if err != nil || !c.wantsMore(0) {
 		return err
 	}
-	r := newLogReader(c.store, missed.Query())
-	defer r.query.Cancel()
+
 	added, stored := 0, int64(0)
-	for c.wantsMore(added) {
-		recs, next, _, err := r.read(ctx, at)
-		if err != nil || next <= at.Offset {
+	for rec, err := range scan.Records(ctx) {
+		if err != nil {
 			return err
 		}
-		for j := range recs {
-			rec := &recs[j]
-			// keeps the order of the queue if its clock was set back
-			stored = max(stored, rec.Order.Time)
-			if _, _, ok := missed.Unsent(rec); ok && !c.hasExpired(rec) {
-				c.add(rec, stored)
-				added++
-			}
+		// keeps the order of the queue if its clock was set back
+		stored = max(stored, rec.Order.Time)
+		if _, _, ok := missed.Unsent(rec); ok && !c.hasExpired(rec) {
+			c.add(rec, stored)
+			added++
 		}
-		at.Offset = next
+		if !c.wantsMore(added) {
+			break
+		}
 	}
 	return nil
 }

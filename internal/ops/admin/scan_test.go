@@ -65,3 +65,21 @@ func TestReceiptWithIncompleteScan(t *testing.T) {
 		})
 	})
 }
+
+func TestBacklogWithIncompleteScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := startWithFaultyLog(t)
+		c := n.Connect("dev")
+		c.TrySubscribe(1, "a")
+		goOffline(t, n, c, "dev")
+		n.Connect("sender").Publish("a", "pending", 1)
+
+		log.withEachFault(func(faulty bool) {
+			b, err := n.Admin().Backlog("dev", 1)
+			testutil.Must(t, err)
+			if b.Exact == faulty || (len(b.Notes) > 0) != faulty || (!faulty && b.Count != 1) {
+				t.Errorf("faulty %v: %+v", faulty, b)
+			}
+		})
+	})
+}
