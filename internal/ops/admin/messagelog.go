@@ -10,14 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
 	logSearchTime    = time.Second
-	logReadBytes     = 256 << 10
 	firstLogSpan     = 256 // the number of offsets that a backward search examines first
 	parallelSearches = 8
 )
@@ -138,7 +136,8 @@ func leaveForNextPage(cursor []store.Position, at store.Position) {
 // longer spans of offsets, each ending where the previous one began. The topic index makes a span
 // without matches cheap, whatever its length.
 type logSearch struct {
-	*logReader
+	log   store.Log
+	query *store.Query
 	clock *store.Clock
 	limit int
 
@@ -148,12 +147,14 @@ type logSearch struct {
 
 func (a *Admin) newLogSearch(filter string, end store.Position, limit int) *logSearch {
 	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
-	return &logSearch{logReader: newLogReader(a.opts.Store, q), clock: a.clock(), limit: limit, end: end}
+	// The search begins with the newest message that this node has received. Waiting for a later
+	// one, whose broker may be unavailable, would hide all the older ones.
+	end.Offset = min(end.Offset, a.opts.Store.Next(end.Queue))
+	return &logSearch{log: a.opts.Store, query: q, clock: a.clock(), limit: limit, end: end}
 }
 
 // run searches until it has found limit messages or has reached the start of the queue.
 func (s *logSearch) run(ctx context.Context) (err error) {
-	defer s.query.Cancel()
 	for span := int64(firstLogSpan); err == nil && s.end.Offset > 0 && len(s.found) < s.limit; {
 		from := max(0, s.end.Offset-span)
 		err = s.readSpan(ctx, from)
@@ -171,68 +172,29 @@ func (s *logSearch) run(ctx context.Context) (err error) {
 
 var errSpanTooDense = errors.New("the span has many more matches than needed")
 
-// readSpan prepends the matches between from and s.end to s.found.
+// readSpan prepends the matches between from and s.end to s.found. After an error it changes
+// nothing, so the next page searches the span again.
 func (s *logSearch) readSpan(ctx context.Context, from int64) error {
-	const maxSpanBytes = 16 * logReadBytes
+	const maxSpanBytes = 4 << 20
 	var found []logged
-	expired, bytes := false, 0
-	for at := from; at < s.end.Offset; {
-		if len(found) > max(firstLogSpan, 2*s.limit) || (len(found) > 1 && bytes > maxSpanBytes) {
-			return errSpanTooDense
-		}
-		recs, next, missed, err := s.read(ctx, store.Position{Queue: s.end.Queue, Offset: at})
+	bytes := 0
+	scan := store.Scan{Log: s.log, Query: s.query, From: store.Position{Queue: s.end.Queue, Offset: from}, To: s.end.Offset}
+	for rec, err := range scan.Records(ctx) {
 		if err != nil {
 			return err
 		}
-		for i := 0; i < len(recs) && recs[i].Offset < s.end.Offset; i++ {
-			rec := &recs[i]
-			found = append(found, logged{rec.Position, rec.Order.Time, seenOf(s.clock, rec, logID(rec.Position), maxShownPayload)})
-			bytes += len(rec.Payload)
+		if len(found) > max(firstLogSpan, 2*s.limit) || (len(found) > 1 && bytes > maxSpanBytes) {
+			return errSpanTooDense
 		}
-		if next <= at {
-			break
-		}
-		at, expired = next, expired || missed > 0
+		found = append(found, logged{rec.Position, rec.Order.Time, seenOf(s.clock, rec, logID(rec.Position), maxShownPayload)})
+		bytes += len(rec.Payload)
 	}
+
 	s.found, s.end.Offset = append(found, s.found...), from
-	if expired {
+	if scan.Missed > 0 {
 		s.end.Offset = 0
 	}
 	return nil
-}
-
-// logReader reads the messages that match a query. Its owner must cancel the query.
-type logReader struct {
-	store store.Log
-	query *store.Query
-	ready chan struct{}
-}
-
-func newLogReader(log store.Log, q *store.Query) *logReader {
-	r := &logReader{store: log, query: q, ready: make(chan struct{}, 1)}
-	q.Ready = func() {
-		syncutil.Wake(r.ready)
-	}
-	return r
-}
-
-// read calls Read, and waits for the topic index if necessary. It skips damaged records, which the
-// store has logged.
-func (r *logReader) read(ctx context.Context, at store.Position) (recs []store.Record, next, missed int64, err error) {
-	for ctx.Err() == nil {
-		recs, next, missed, err = r.store.Read(at, r.query, logReadBytes)
-		if errors.Is(err, store.ErrCorrupt) && next > at.Offset {
-			err = nil
-		}
-		if !errors.Is(err, store.ErrPending) {
-			return recs, next, missed, err
-		}
-		select {
-		case <-r.ready:
-		case <-ctx.Done():
-		}
-	}
-	return nil, at.Offset, 0, ctx.Err()
 }
 
 // loggedRecord returns the message at a position in one of a topic's queues.

@@ -167,6 +167,8 @@ func (l *claimLog) findRival(ctx context.Context, mine *storedClaim) (err error)
 	return err
 }
 
+// readQueue applies the new claims in q. After an incomplete scan it returns an error, because a
+// rival may have gone unnoticed, and the next call reads the rest.
 func (l *claimLog) readQueue(ctx context.Context, q store.Queue) (err error) {
 	if _, known := l.next[q]; !known {
 		start, err := l.store.At(q, l.readAt-maxClaimAge)
@@ -175,20 +177,16 @@ func (l *claimLog) readQueue(ctx context.Context, q store.Queue) (err error) {
 		}
 		l.next[q] = start
 	}
-	r := newLogReader(l.store, &store.Query{
-		Filters: []string{store.ClaimsTopic}, Match: func(name string) bool { return name == store.ClaimsTopic },
-	})
-	defer r.query.Cancel()
-	for end := l.store.Next(q); l.next[q] < end; {
-		recs, next, _, failed := r.read(ctx, store.Position{Queue: q, Offset: l.next[q]})
-		if failed != nil || next == l.next[q] {
-			return cmp.Or(failed, err)
+
+	query := &store.Query{Filters: []string{store.ClaimsTopic}, Match: func(name string) bool { return name == store.ClaimsTopic }}
+	scan := store.Scan{Log: l.store, Query: query, From: store.Position{Queue: q, Offset: l.next[q]}, To: l.store.Next(q)}
+	for rec, failed := range scan.Records(ctx) {
+		if failed == nil {
+			failed = l.apply(rec)
 		}
-		for i := range recs {
-			err = cmp.Or(l.apply(&recs[i]), err)
-		}
-		l.next[q] = next
+		err = cmp.Or(failed, err)
 	}
+	l.next[q] = scan.From.Offset
 	return err
 }
 

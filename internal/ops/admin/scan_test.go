@@ -83,3 +83,21 @@ func TestBacklogWithIncompleteScan(t *testing.T) {
 		})
 	})
 }
+
+// An incomplete page says so, and the next page finds what it has left out.
+func TestLoggedWithIncompleteScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := startWithFaultyLog(t)
+		n.Connect("sender").Publish("a", "m", 1)
+
+		before := ""
+		log.withEachFault(func(faulty bool) {
+			page, err := n.Admin().Logged("a", before, 9)
+			testutil.Must(t, err)
+			if page.Incomplete != faulty || (page.Next != "") != faulty || (!faulty && len(page.Messages) != 1) {
+				t.Errorf("faulty %v: %+v", faulty, page)
+			}
+			before = page.Next
+		})
+	})
+}
