@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -38,6 +39,8 @@ func (a *Admin) Logged(filter, before string, limit int) (*LoggedPage, error) {
 		return nil, storeError(err)
 	}
 	defer a.opts.Store.Unwatch(filter)
+	// A queue that has been unavailable since it was first watched has no end to search from.
+	omitsQueue := cursor.AnyUnavailable(a.opts.Store, a.opts.Store.Queues(filter), ends)
 	if before != "" {
 		ends, err = a.decodeCursor(filter, before)
 		if err != nil {
@@ -45,7 +48,7 @@ func (a *Admin) Logged(filter, before string, limit int) (*LoggedPage, error) {
 		}
 	}
 	found, older, incomplete := a.searchLog(filter, ends, min(max(limit, 1), maxWatchedMessages))
-	p := &LoggedPage{Messages: []Seen{}, Next: encodeCursor(older), Incomplete: incomplete}
+	p := &LoggedPage{Messages: []Seen{}, Next: encodeCursor(older), Incomplete: incomplete || omitsQueue}
 	for _, m := range slices.Backward(found) {
 		p.Messages = append(p.Messages, m.seen)
 	}
@@ -64,8 +67,8 @@ func encodeCursor(ends []store.Position) string {
 }
 
 // decodeCursor reverses encodeCursor. Each queue must belong to filter, and occur only once.
-func (a *Admin) decodeCursor(filter, cursor string) (ends []store.Position, err error) {
-	b, err := base64.RawURLEncoding.DecodeString(cursor)
+func (a *Admin) decodeCursor(filter, text string) (ends []store.Position, err error) {
+	b, err := base64.RawURLEncoding.DecodeString(text)
 	queues := slices.Clone(a.opts.Store.Queues(filter))
 	for err == nil && len(b) > 0 {
 		queue, n := binary.Uvarint(b)
@@ -124,10 +127,10 @@ func (a *Admin) searchLog(filter string, ends []store.Position, limit int) (foun
 }
 
 // leaveForNextPage moves a cursor so that the next page includes the message at the given position.
-func leaveForNextPage(cursor []store.Position, at store.Position) {
-	for i := range cursor {
-		if cursor[i].Queue == at.Queue {
-			cursor[i].Offset = max(cursor[i].Offset, at.Offset+1)
+func leaveForNextPage(ends []store.Position, at store.Position) {
+	for i := range ends {
+		if ends[i].Queue == at.Queue {
+			ends[i].Offset = max(ends[i].Offset, at.Offset+1)
 		}
 	}
 }
@@ -191,10 +194,17 @@ func (s *logSearch) readSpan(ctx context.Context, from int64) error {
 	}
 
 	s.found, s.end.Offset = append(found, s.found...), from
-	if scan.Missed > 0 {
+	if scan.Missed > 0 && s.hasPassedOldest() {
 		s.end.Offset = 0
 	}
 	return nil
+}
+
+// hasPassedOldest reports whether the queue is known to have no record below s.end. Missed offsets
+// alone do not prove that, because older messages may precede a damaged range.
+func (s *logSearch) hasPassedOldest() bool {
+	oldest, err := s.log.At(s.end.Queue, 1)
+	return err == nil && oldest >= s.end.Offset
 }
 
 // loggedRecord returns the message at a position in one of a topic's queues.

@@ -101,3 +101,60 @@ func TestLoggedWithIncompleteScan(t *testing.T) {
 		})
 	})
 }
+
+// holedLog is a store that has lost the offsets in [from, to). If from is 0, they have expired.
+type holedLog struct {
+	admin.Store
+	from, to int64
+	hidesEnd bool // Watch omits the queue, as it does if the queue's broker is unavailable
+}
+
+func (l *holedLog) Read(at store.Position, q *store.Query, _ int) ([]store.Record, int64, int64, error) {
+	if l.from <= at.Offset && at.Offset < l.to {
+		return nil, l.to, l.to - at.Offset, nil
+	}
+	return l.Store.Read(at, q, 1)
+}
+
+func (l *holedLog) At(store.Queue, int64) (int64, error) {
+	if l.from == 0 {
+		return l.to, nil
+	}
+	return 0, nil
+}
+
+func (l *holedLog) Watch(filter string) ([]store.Position, error) {
+	if l.hidesEnd {
+		return nil, nil
+	}
+	return l.Store.Watch(filter)
+}
+
+// A search ends at expired messages, continues past damaged ones, and admits to an omitted queue.
+func TestLoggedWithMissingParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, w := &holedLog{}, &written{t: t}
+		n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) { log.Store, o.Store = o.Store, log }})
+		first := n.Store().Next(0)
+		w.Add(300)
+		for range 300 {
+			n.Store().Append(&store.Message{Topic: "a", QoS: 1}, w, 0)
+		}
+		w.Wait()
+		expect := func(what string, limit, messages int, incomplete bool) {
+			t.Helper()
+			page, err := n.Admin().Logged("a", "", limit)
+			testutil.Must(t, err)
+			if len(page.Messages) != messages || page.Incomplete != incomplete || page.Next != "" {
+				t.Errorf("%s: %d messages, incomplete %v, next %q", what, len(page.Messages), page.Incomplete, page.Next)
+			}
+		}
+
+		log.to = n.Store().Next(0) - 2
+		expect("expired", 2, 2, false)
+		log.from = first + 3
+		expect("damaged", 9, 5, false)
+		log.hidesEnd = true
+		expect("unavailable", 9, 0, true)
+	})
+}
