@@ -179,7 +179,7 @@ func TestClusterTakesBackOffers(t *testing.T) {
 		}
 		testutil.Eventually(t, "messages are on offer", func() bool {
 			s, err := c.nodes[1].Share(mixedGroup, 0)
-			return err == nil && len(s.Peers) == 1 && len(s.Peers[0].Relay.Offers) > 0
+			return err == nil && len(s.Peers) == 1 && len(s.Peers[0].Exchange.Offers) > 0
 		})
 		c.nodes[1].kill()
 		worker, _ := c.nodes[0].connect(mqtt.V5, "worker", as("worker"), keep)

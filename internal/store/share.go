@@ -119,9 +119,9 @@ type ShareReport struct {
 	Give        Units      // the subset of Units that the node releases
 	Returned    []Position // unacknowledged messages that the node returns for redelivery
 	Take        Units      // units that the node acquires, unless another node holds them
-	Relay       ShareRelay
+	Exchange    OfferExchange
 
-	// The remaining fields are stored only if Relay.Lineup is set.
+	// The remaining fields are stored only if Exchange.Lineup is set.
 	WantsOrder bool             // the node is configured to order the group
 	Ordered    *OrderedProgress // replaces Cursor, Ahead and Seen in an ordered group
 }
@@ -134,15 +134,15 @@ type ShareAhead struct {
 
 // SharePeer is another node in a group.
 type SharePeer struct {
-	Members int
-	Present bool        // the node has members or unacknowledged messages, and is not dead
-	Relay   *ShareRelay // from its last report, or nil if this node has read none; read-only
+	Members  int
+	Present  bool           // the node has members or unacknowledged messages, and is not dead
+	Exchange *OfferExchange // from its last report, or nil if this node has read none; read-only
 }
 
-// ShareRelay is the part of a report with which nodes pass on the messages that their own members
-// cannot receive; see session/share/relay.go. Each report replaces the previous value. The store
-// keeps it only in memory, and it is zero for a node of version f08bad05.
-type ShareRelay struct {
+// OfferExchange is the part of a report with which nodes pass on the messages that their own
+// members cannot receive; see session/share/offers.go. Each report replaces the previous value. The
+// store keeps it only in memory, and it is zero for a node of version f08bad05.
+type OfferExchange struct {
 	// Lineup identifies the node's current members and their permissions.
 	Lineup  uint64
 	Waiting bool // asks the other nodes for a report
@@ -156,6 +156,6 @@ type ShareRelay struct {
 // ShareOffer offers a message to the members of another node.
 type ShareOffer struct {
 	Ticket uint64 // identifies the offer
-	Lineup uint64 // the addressee's ShareRelay.Lineup
+	Lineup uint64 // the addressee's OfferExchange.Lineup
 	At     Position
 }

@@ -25,7 +25,7 @@ type byTopic struct {
 
 	lanes [store.ShareUnits]*lane // nil for the units that this node does not hold
 	// loose accounts for the deliveries outside these lanes: those from before the group became
-	// ordered, and those that other nodes have relayed.
+	// ordered, and those that other nodes have offered.
 	loose    lane
 	seats    []*seat // in the order in which the members joined
 	flights  map[store.Position]flight

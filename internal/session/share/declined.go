@@ -16,8 +16,8 @@ import (
 // The members of a group can have different permissions and packet size limits. A message that all
 // members on this node decline is set aside, so that it neither blocks the others nor is lost. It
 // stays outstanding, and is therefore stored with the group's progress. It is dispatched again when
-// a member joins or permissions change, and is offered to the other nodes (relay.go). It is dropped
-// only when no member at all may receive it, whether connected or offline.
+// a member joins or permissions change, and is offered to the other nodes (offers.go). It is
+// dropped only when no member at all may receive it, whether connected or offline.
 
 const (
 	// maxDeclined limits the messages that are set aside. At the limit, the group waits at the next
@@ -82,7 +82,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Origin: rec.Origin, Expires: rec.Expires,
 	}}
 	if g.groups.clustered {
-		m.barrier, g.relay.news = g.part.reports+1, true
+		m.barrier, g.exchange.news = g.part.reports+1, true
 		if g.part.report != nil {
 			m.barrier++
 		}
@@ -110,7 +110,7 @@ func (g *Group) hasOfflineMembersLocked() bool {
 // reviewSoonLocked schedules a review, and a report if the other nodes need one.
 func (g *Group) reviewSoonLocked() {
 	d := &g.declined
-	if d.timerSet || g.ended || (len(d.list) == 0 && !g.relay.news) {
+	if d.timerSet || g.ended || (len(d.list) == 0 && !g.exchange.news) {
 		return
 	}
 	d.timerSet = true
@@ -135,7 +135,7 @@ func (g *Group) reviewDeclined() {
 	g.resumed.Store(true)
 	g.retryDeclinedLocked(lineup)
 	refused, asked := g.offerToPeersLocked()
-	report := g.relay.news
+	report := g.exchange.news
 	if time.Now().Before(d.notBefore) {
 		refused = nil
 		g.reviewSoonLocked()

@@ -47,7 +47,7 @@ type Group struct {
 	dirty    bool
 	part     part
 	declined declined
-	relay    relay
+	exchange offerExchange
 	// the last failed read, for Groups.Wait
 	readErr   error
 	readErrAt store.Position

@@ -60,7 +60,7 @@ func (g *Group) applyModeLocked() {
 	}
 	// A node of version 0.3 can join before its first heartbeat has revealed its version. The mode
 	// then changes with the next report, so even an idle group has to send one.
-	isOld := func(p store.SharePeer) bool { return p.Relay != nil && p.Relay.Lineup == 0 }
+	isOld := func(p store.SharePeer) bool { return p.Exchange != nil && p.Exchange.Lineup == 0 }
 	if mode.Active && slices.ContainsFunc(g.part.share.Peers, isOld) {
 		g.dirty = true
 	}

@@ -59,7 +59,7 @@ func (g *Group) checkEpochLocked() {
 	clear(g.outstanding)
 	g.returned = nil
 	g.resetModeLocked()
-	g.declined.list, g.declined.bytes, g.relay = nil, 0, relay{}
+	g.declined.list, g.declined.bytes, g.exchange = nil, 0, offerExchange{}
 	g.declined.lineup.Add(1)
 }
 
@@ -185,7 +185,7 @@ func (g *Group) isLeavingLocked() bool {
 func (g *Group) isUnusedLocked() bool {
 	p := &g.part
 	return len(g.members) == 0 && p.report == nil && p.reportedMembers == 0 && p.share.Mine == 0 && p.share.Members == 0 &&
-		len(g.outstanding) == 0 && len(g.returned) == 0 && len(g.relay.answers) == 0
+		len(g.outstanding) == 0 && len(g.returned) == 0 && len(g.exchange.answers) == 0
 }
 
 // sendReport writes the pending report to the store, creating one if necessary. It does nothing
@@ -213,7 +213,7 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	r := &store.ShareReport{
 		Filter: g.name, Epoch: p.epoch, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
 		Members: len(g.members), Units: p.units, Give: p.share.Give & g.dispatcher.releasableLocked(), Take: p.share.Take,
-		Relay: g.takeRelayLocked(), WantsOrder: g.wantsOrder,
+		Exchange: g.takeExchangeLocked(), WantsOrder: g.wantsOrder,
 	}
 	if r.Members == 0 {
 		r.Give, r.Take = g.dispatcher.releasableLocked(), 0

@@ -34,14 +34,14 @@ func shareFilter(key string) (string, bool) {
 // share is the state of a shared subscription group. It is identical on all nodes that have read
 // the same records.
 type share struct {
-	created int64 // offset of the record that created the group
-	version int64 // offset of the last record that changed the group
-	start   []store.Position
-	since   int64
-	nodes   []shareNode // the nodes that have members or in-flight messages, sorted by ID
-	units   [store.ShareUnits]shareUnit
-	order   shareOrder
-	relays  relays // from the record that is being applied; not stored
+	created   int64 // offset of the record that created the group
+	version   int64 // offset of the last record that changed the group
+	start     []store.Position
+	since     int64
+	nodes     []shareNode // the nodes that have members or in-flight messages, sorted by ID
+	units     [store.ShareUnits]shareUnit
+	order     shareOrder
+	exchanges exchanges // from the record that is being applied; not stored
 }
 
 // shareNode is one node's entry in a group.
@@ -119,7 +119,7 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 	for u := range s.units {
 		if un := &s.units[u]; un.holder == 0 && r.Take.Has(u) {
 			un.holder, un.orphaned = id, false
-			if s.order.active && r.Relay.Lineup != 0 { // version 0.3 has no lineup
+			if s.order.active && r.Exchange.Lineup != 0 { // version 0.3 has no lineup
 				s.order.held = s.order.held.With(u)
 			}
 			for k := range un.redeliveries {

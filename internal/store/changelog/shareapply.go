@@ -100,7 +100,7 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 	}
 	s.requestOrder(node, &rep, x.allSupportOrder())
 	s.report(node, &rep, x.rec.Offset)
-	s.relays = relays{node: new(rep.Relay)}
+	s.exchanges = exchanges{node: new(rep.Exchange)}
 	if err := x.addPeer(node); err != nil { // so that the node can be fenced
 		return s, err
 	}

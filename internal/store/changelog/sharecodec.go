@@ -29,7 +29,7 @@ func appendReport(b []byte, r *store.ShareReport) []byte {
 	for _, a := range r.Ahead {
 		b = view.AppendPositions(binary.AppendUvarint(b, uint64(a.Unit)), a.At)
 	}
-	return appendReportOrder(appendRelay(b, &r.Relay), r)
+	return appendReportOrder(appendExchange(b, &r.Exchange), r)
 }
 
 // parseReport is the inverse of appendReport. b must not include the type byte.
@@ -44,7 +44,7 @@ func parseReport(b []byte) (r store.ShareReport, err error) {
 		r.Ahead = append(r.Ahead, store.ShareAhead{Unit: int(min(d.Uint(), store.ShareUnits)), At: d.Positions()})
 	}
 	if d.Err == nil {
-		r.Relay, b = parseRelay(d.B)
+		r.Exchange, b = parseExchange(d.B)
 		parseReportOrder(b, &r)
 	}
 	return r, d.Err

@@ -175,9 +175,9 @@ func appendFlags(b []byte, first, second bool) []byte {
 	return append(b, flags)
 }
 
-// appendReportOrder appends the fields that follow the relay of a report.
+// appendReportOrder appends the fields that follow the store.OfferExchange of a report.
 func appendReportOrder(b []byte, r *store.ShareReport) []byte {
-	if r.Relay.Lineup == 0 || (!r.WantsOrder && r.Ordered == nil) {
+	if r.Exchange.Lineup == 0 || (!r.WantsOrder && r.Ordered == nil) {
 		return b
 	}
 	return view.AppendOrderedProgress(appendFlags(b, r.WantsOrder, r.Ordered != nil), r.Ordered)

@@ -13,7 +13,7 @@ import (
 // orderedReport is the report of a node that asks for order.
 func orderedReport(members int) store.ShareReport {
 	return store.ShareReport{
-		Start: []store.Position{at(7, 100)}, Generation: 1, Members: members, WantsOrder: true, Relay: store.ShareRelay{Lineup: 1},
+		Start: []store.Position{at(7, 100)}, Generation: 1, Members: members, WantsOrder: true, Exchange: store.OfferExchange{Lineup: 1},
 	}
 }
 
@@ -57,7 +57,7 @@ func TestOrderWaitsForAllNodes(t *testing.T) {
 	r := orderedReport(1)
 	current, old := newShare(&r, 1), newShare(&r, 1)
 	current.applyEncoded(t, 1, r, false)
-	r.Relay.Lineup = 0 // omits all that 0.3 ignores
+	r.Exchange.Lineup = 0 // omits all that 0.3 ignores
 	old.applyEncoded(t, 1, r, false)
 	if !bytes.Equal(current.encode(nil), old.encode(nil)) {
 		t.Errorf("the states differ: %+v and %+v", current.order, old.order)

@@ -37,11 +37,11 @@ type groupWatch struct {
 	idle map[string]time.Time
 	next time.Time // when to check the groups next
 
-	relays map[string]relays // by group
+	exchanges map[string]exchanges // by group
 }
 
 func newGroupWatch() *groupWatch {
-	return &groupWatch{orphaned: map[string]time.Time{}, idle: map[string]time.Time{}, relays: map[string]relays{}}
+	return &groupWatch{orphaned: map[string]time.Time{}, idle: map[string]time.Time{}, exchanges: map[string]exchanges{}}
 }
 
 func (w *groupWatch) note(n *shareNote, now time.Time) {
@@ -54,7 +54,7 @@ func (w *groupWatch) note(n *shareNote, now time.Time) {
 	}
 	note(w.orphaned, n.orphaned)
 	note(w.idle, n.idle)
-	w.noteRelay(n)
+	w.noteExchange(n)
 }
 
 // noteSharesLocked updates groupWatch for the groups that have changed. The readMu of their queue
@@ -111,7 +111,7 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 		return nil, err
 	}
 	out := s.part(me, filter, seen)
-	out.Peers, out.Unsettled = g.watch.relays[filter].peersOf(s, me), !g.writer.areAllReady()
+	out.Peers, out.Unsettled = g.watch.exchanges[filter].peersOf(s, me), !g.writer.areAllReady()
 	if at, orphaned := g.watch.orphaned[filter]; orphaned &&
 		(!g.queues.oldestHeartbeatLocked().After(at) || g.queues.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
 		out.Take &^= s.orphanedUnits()

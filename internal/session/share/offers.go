@@ -12,9 +12,9 @@ import (
 )
 
 // In a cluster, a message that this node's members have declined may suit a member on another node.
-// The node offers it to one other node at a time, in its report (store.ShareRelay). The addressee
-// answers in its own report. If it takes the message, that same report lists the message as
-// outstanding, so the message always belongs to at least one node.
+// The node offers it to one other node at a time, in its report (store.OfferExchange). The
+// addressee answers in its own report. If it takes the message, that same report lists the message
+// as outstanding, so the message always belongs to at least one node.
 //
 // An offer is addressed to a lineup, and a node accepts offers only for its current one. So once a
 // node has reported another lineup or has left, an offer that it has not taken is invalid, and the
@@ -24,51 +24,51 @@ import (
 // wait for their turn.
 const maxOffers = 1024
 
-// relay is the state of the offers between this node and the others. Group.mu guards it.
-type relay struct {
+// offerExchange is the state of the offers between this node and the others. Group.mu guards it.
+type offerExchange struct {
 	inbox   []store.ShareOffer  // the unanswered offers to this node, in order
 	answers map[uint64]bool     // for each ticket still on offer, whether this node took it
-	members map[uint64][]uint64 // store.ShareRelay.Members of the other nodes, by lineup
-	waiting bool                // store.ShareRelay.Waiting
+	members map[uint64][]uint64 // store.OfferExchange.Members of the other nodes, by lineup
+	waiting bool                // store.OfferExchange.Waiting
 	news    bool                // the other nodes are waiting for the next report
 	reports int                 // part.reports when the peers were read
 }
 
 // readPeersLocked applies the offers and answers in the assignment that was just read.
 func (g *Group) readPeersLocked() {
-	r, lineup := &g.relay, g.declined.lineup.Load()
+	x, lineup := &g.exchange, g.declined.lineup.Load()
 	mine, theirs, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
-	r.inbox = nil
-	if r.reports != g.part.reports { // messages may have passed their barrier
+	x.inbox = nil
+	if x.reports != g.part.reports { // messages may have passed their barrier
 		g.reviewSoonLocked()
 	}
 	for _, p := range g.part.share.Peers {
-		if p.Relay == nil {
+		if p.Exchange == nil {
 			continue
 		}
-		for _, ticket := range p.Relay.Taken {
+		for _, ticket := range p.Exchange.Taken {
 			theirs[ticket] = true
 		}
 		if !p.Present {
 			continue
 		}
-		for _, ticket := range p.Relay.Refused {
+		for _, ticket := range p.Exchange.Refused {
 			theirs[ticket] = false
 		}
-		members[p.Relay.Lineup] = p.Relay.Members
-		if p.Relay.Members == nil {
-			members[p.Relay.Lineup] = r.members[p.Relay.Lineup]
+		members[p.Exchange.Lineup] = p.Exchange.Members
+		if p.Exchange.Members == nil {
+			members[p.Exchange.Lineup] = x.members[p.Exchange.Lineup]
 		}
-		for _, o := range p.Relay.Offers {
-			if took, answered := r.answers[o.Ticket]; answered {
+		for _, o := range p.Exchange.Offers {
+			if took, answered := x.answers[o.Ticket]; answered {
 				mine[o.Ticket] = took
 			} else if o.Lineup == lineup {
-				r.inbox = append(r.inbox, o)
+				x.inbox = append(x.inbox, o)
 			}
 		}
-		g.dirty = g.dirty || (p.Relay.Waiting && len(g.members) > 0)
+		g.dirty = g.dirty || (p.Exchange.Waiting && len(g.members) > 0)
 	}
-	r.answers, r.members, r.reports = mine, members, g.part.reports
+	x.answers, x.members, x.reports = mine, members, g.part.reports
 	g.applyAnswersLocked(theirs)
 }
 
@@ -76,7 +76,7 @@ func (g *Group) readPeersLocked() {
 func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 	for _, m := range g.declined.list {
 		taken, answered := answers[m.offer.Ticket]
-		_, valid := g.relay.members[m.offer.Lineup]
+		_, valid := g.exchange.members[m.offer.Lineup]
 		_, begun := g.qos2Started[m.rec.Position] // by a node that died before it could answer
 		switch {
 		case m.offer.Ticket == 0 || (!answered && (valid || g.part.share.Unsettled)):
@@ -88,10 +88,10 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 		case m.rec.QoS == 0: // it must not be delivered twice
 			g.dropDeclinedLocked(m, m.why)
 		}
-		m.offer, g.relay.news = store.ShareOffer{}, true
+		m.offer, g.exchange.news = store.ShareOffer{}, true
 	}
 	g.removeSettledLocked()
-	if g.relay.news && g.part.report == nil {
+	if g.exchange.news && g.part.report == nil {
 		g.reviewSoonLocked()
 	}
 }
@@ -99,8 +99,8 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 // offerToPeersLocked offers each declined message to the next node that has not refused it. It
 // returns the messages that all connected members have declined, and the hashes of their IDs.
 func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint64]bool) {
-	r := &g.relay
-	r.waiting = false
+	x := &g.exchange
+	x.waiting = false
 	if len(g.declined.list) == 0 {
 		return nil, nil
 	}
@@ -109,10 +109,10 @@ func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint
 	for _, p := range g.part.share.Peers {
 		switch {
 		case p.Members == 0:
-		case p.Relay == nil:
+		case p.Exchange == nil:
 			unknown, g.dirty = true, true
-		case p.Relay.Lineup != 0: // version f08bad05 cannot be asked
-			lineups, members = append(lineups, p.Relay.Lineup), append(members, r.members[p.Relay.Lineup]...)
+		case p.Exchange.Lineup != 0: // version f08bad05 cannot be asked
+			lineups, members = append(lineups, p.Exchange.Lineup), append(members, x.members[p.Exchange.Lineup]...)
 		}
 	}
 	rand.Shuffle(len(lineups), func(i, j int) { lineups[i], lineups[j] = lineups[j], lineups[i] })
@@ -126,13 +126,13 @@ func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint
 		switch next := slices.IndexFunc(lineups, func(l uint64) bool { return !slices.Contains(m.refusedBy, l) }); {
 		case m.offer.Ticket != 0:
 		case next >= 0 && offers < maxOffers:
-			m.offer, r.news = store.ShareOffer{Ticket: rand.Uint64() | 1, Lineup: lineups[next], At: m.rec.Position}, true
+			m.offer, x.news = store.ShareOffer{Ticket: rand.Uint64() | 1, Lineup: lineups[next], At: m.rec.Position}, true
 			offers++
-		case next < 0 && !unknown && !g.part.share.Unsettled && r.reports >= m.barrier:
+		case next < 0 && !unknown && !g.part.share.Unsettled && x.reports >= m.barrier:
 			refused = append(refused, m)
 		}
 	}
-	r.waiting, asked = unknown || offers > 0, map[uint64]bool{}
+	x.waiting, asked = unknown || offers > 0, map[uint64]bool{}
 	for _, hash := range members {
 		asked[hash] = true
 	}
@@ -151,12 +151,12 @@ func (g *Group) hashMembersLocked() (hashes []uint64) {
 func (g *Group) answerOffers() {
 	for {
 		g.mu.Lock()
-		i := slices.IndexFunc(g.relay.inbox, func(o store.ShareOffer) bool { return g.dispatcher.isAvailableLocked(o.At) })
+		i := slices.IndexFunc(g.exchange.inbox, func(o store.ShareOffer) bool { return g.dispatcher.isAvailableLocked(o.At) })
 		if i < 0 {
 			g.mu.Unlock()
 			return
 		}
-		o := g.relay.inbox[i]
+		o := g.exchange.inbox[i]
 		g.mu.Unlock()
 		rec, err := g.opts.Store.Get(o.At)
 		if err != nil && !errors.Is(err, store.ErrExpired) {
@@ -173,11 +173,11 @@ func (g *Group) answerOffers() {
 func (g *Group) answerOffer(o store.ShareOffer, rec *store.Record, deleted bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, answer := &g.relay, Sent
+	x, answer := &g.exchange, Sent
 	g.checkEpochLocked()
 	switch {
 	case o.Lineup != g.declined.lineup.Load():
-		r.inbox = nil
+		x.inbox = nil
 		return false
 	case deleted:
 		g.opts.Dropped.DropUnread(g.name, o.At, 1, drop.Deleted)
@@ -194,22 +194,22 @@ func (g *Group) answerOffer(o store.ShareOffer, rec *store.Record, deleted bool)
 		}
 		g.opts.Dropped.Drop(g.name, rec, drop.Full)
 	}
-	i := slices.Index(r.inbox, o)
-	r.inbox = slices.Delete(r.inbox, i, i+1)
-	r.answers[o.Ticket], r.news = answer != Denied && answer != TooLarge, true
+	i := slices.Index(x.inbox, o)
+	x.inbox = slices.Delete(x.inbox, i, i+1)
+	x.answers[o.Ticket], x.news = answer != Denied && answer != TooLarge, true
 	g.reviewSoonLocked()
 	return true
 }
 
-// takeRelayLocked returns the offers and answers for a new report.
-func (g *Group) takeRelayLocked() store.ShareRelay {
-	out := store.ShareRelay{Lineup: g.declined.lineup.Load(), Waiting: g.relay.waiting}
+// takeExchangeLocked returns the offers and answers for a new report.
+func (g *Group) takeExchangeLocked() store.OfferExchange {
+	out := store.OfferExchange{Lineup: g.declined.lineup.Load(), Waiting: g.exchange.waiting}
 	for _, m := range g.declined.list {
 		if m.offer.Ticket != 0 {
 			out.Offers = append(out.Offers, m.offer)
 		}
 	}
-	for ticket, took := range g.relay.answers {
+	for ticket, took := range g.exchange.answers {
 		if took {
 			out.Taken = append(out.Taken, ticket)
 		} else {
@@ -219,6 +219,6 @@ func (g *Group) takeRelayLocked() store.ShareRelay {
 	if len(out.Refused) > 0 {
 		out.Members = g.hashMembersLocked()
 	}
-	g.relay.news = false
+	g.exchange.news = false
 	return out
 }

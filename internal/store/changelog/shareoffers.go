@@ -8,10 +8,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A store.ShareRelay follows the other fields of a report, where version 0.3 ignores it. It
+// A store.OfferExchange follows the other fields of a report, where version 0.3 ignores it. It
 // never affects the stored state, so that state remains equal on nodes of both versions.
 
-func appendRelay(b []byte, r *store.ShareRelay) []byte {
+func appendExchange(b []byte, r *store.OfferExchange) []byte {
 	if r.Lineup == 0 {
 		return b
 	}
@@ -34,10 +34,10 @@ func appendRelay(b []byte, r *store.ShareRelay) []byte {
 	return b
 }
 
-// parseRelay is the inverse of appendRelay. It returns the zero value if b is malformed.
-func parseRelay(b []byte) (r store.ShareRelay, rest []byte) {
+// parseExchange is the inverse of appendExchange. It returns the zero value if b is malformed.
+func parseExchange(b []byte) (r store.OfferExchange, rest []byte) {
 	d := newDecoder(b)
-	r = store.ShareRelay{Lineup: d.uint64(), Waiting: d.Uint()&1 != 0}
+	r = store.OfferExchange{Lineup: d.uint64(), Waiting: d.Uint()&1 != 0}
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
 		r.Offers = append(r.Offers, store.ShareOffer{
 			Ticket: d.uint64(), Lineup: d.uint64(), At: store.Position{Queue: store.Queue(d.Uint()), Offset: d.Int()},
@@ -49,33 +49,33 @@ func parseRelay(b []byte) (r store.ShareRelay, rest []byte) {
 		}
 	}
 	if d.Err != nil || r.Lineup == 0 {
-		return store.ShareRelay{}, nil
+		return store.OfferExchange{}, nil
 	}
 	return r, d.B
 }
 
-// relays holds the last store.ShareRelay of each node in one group.
-type relays map[uint64]*store.ShareRelay
+// exchanges holds the last store.OfferExchange of each node in one group.
+type exchanges map[uint64]*store.OfferExchange
 
-// noteRelay updates the relays of a group that has changed.
-func (w *groupWatch) noteRelay(n *shareNote) {
+// noteExchange updates the exchanges of a group that has changed.
+func (w *groupWatch) noteExchange(n *shareNote) {
 	if n.group == nil || len(n.group.nodes) == 0 {
-		delete(w.relays, n.filter)
+		delete(w.exchanges, n.filter)
 		return
 	}
-	if w.relays[n.filter] == nil {
-		w.relays[n.filter] = relays{}
+	if w.exchanges[n.filter] == nil {
+		w.exchanges[n.filter] = exchanges{}
 	}
-	all := w.relays[n.filter]
-	maps.Copy(all, n.group.relays)
+	all := w.exchanges[n.filter]
+	maps.Copy(all, n.group.exchanges)
 	// A node that has left is kept until the others have seen which messages it took.
-	maps.DeleteFunc(all, func(id uint64, r *store.ShareRelay) bool {
+	maps.DeleteFunc(all, func(id uint64, r *store.OfferExchange) bool {
 		return n.group.node(id) == nil && !all.offersAny(n.group, r.Taken)
 	})
 }
 
 // offersAny reports whether a node of the group still offers one of the tickets.
-func (all relays) offersAny(s *share, tickets []uint64) bool {
+func (all exchanges) offersAny(s *share, tickets []uint64) bool {
 	for id, r := range all {
 		if s.node(id) != nil && slices.ContainsFunc(r.Offers, func(o store.ShareOffer) bool { return slices.Contains(tickets, o.Ticket) }) {
 			return true
@@ -85,15 +85,15 @@ func (all relays) offersAny(s *share, tickets []uint64) bool {
 }
 
 // peersOf returns store.Share.Peers for the given node.
-func (all relays) peersOf(s *share, me uint64) (peers []store.SharePeer) {
+func (all exchanges) peersOf(s *share, me uint64) (peers []store.SharePeer) {
 	for _, n := range s.nodes {
 		if n.id != me {
-			peers = append(peers, store.SharePeer{Members: int(n.members), Present: true, Relay: all[n.id]})
+			peers = append(peers, store.SharePeer{Members: int(n.members), Present: true, Exchange: all[n.id]})
 		}
 	}
 	for id, r := range all {
 		if id != me && s.node(id) == nil {
-			peers = append(peers, store.SharePeer{Relay: r})
+			peers = append(peers, store.SharePeer{Exchange: r})
 		}
 	}
 	return peers
