@@ -130,7 +130,9 @@ func (s *retainedSync) compareNeeds() {
 func (s *retainedSync) inspect(t mirror.Topic) (*store.Record, mirror.Local, error) {
 	rec, err := s.findRetained(t.Name)
 	here := s.describe(rec)
-	here.Pending, here.Busy = s.findChanges(t)
+	if err == nil {
+		here.Pending, here.Busy, err = s.findChanges(t)
+	}
 	return rec, here, err
 }
 

@@ -280,3 +280,37 @@ func TestStoreDeletesUnreadChanges(t *testing.T) {
 		})
 	}
 }
+
+// While the backlog cannot be read, no remote change replaces a local one that may be in it. Both
+// sides agree again once it can be read, without another connection.
+func TestUnreadableBacklog(t *testing.T) {
+	for _, setting := range []string{"cleanSession=false", "cleanSession=true"} {
+		simulate(t, setting, func(t *testing.T, s *site) {
+			settings := []string{
+				"topics=# both 1", "notifications=false", "reconnectMin=1s", "reconnectMax=2s", "localCleanSession=false", setting,
+			}
+			s.a.retained = map[string]string{}
+			s.start(settings...)
+			want := s.beginOutage()
+			s.unreadable.Store(true)
+			s.start(settings...)
+			s.retain("here/1", 1, "local")
+			s.a.do(func() {
+				s.a.retained["here/1"], s.a.retained["there/1"] = "remote", "remote"
+				delete(s.a.retained, "there/2")
+			})
+
+			s.a.cut(false)
+			time.Sleep(time.Minute)
+			if got := s.retained()["here/1"]; got != "local" {
+				t.Errorf("the unsent change was replaced by %q", got)
+			}
+
+			s.unreadable.Store(false)
+			time.Sleep(time.Minute)
+			want["here/1"], want["there/1"] = "local", "remote"
+			delete(want, "there/2")
+			s.expectRetained(s.a, "after the backlog was read", want)
+		})
+	}
+}

@@ -53,21 +53,26 @@ func (s *retainedSync) findRetained(name string) (*store.Record, error) {
 	return rec, err
 }
 
-// findChanges returns the Pending and Busy of mirror.Local.
-func (s *retainedSync) findChanges(t mirror.Topic) (pending, busy bool) {
+// findChanges returns the Pending and Busy of mirror.Local. If the backlog cannot be read, it
+// assumes a pending change, which keeps the local value, and also returns the error.
+func (s *retainedSync) findChanges(t mirror.Topic) (pending, busy bool, err error) {
 	if !t.Out {
-		return false, false
+		return false, false, nil
 	}
 	var from []store.Position
 	if t.TwoWay {
 		from = s.replayEnds
 	}
 	// The session is asked first, because a message moves from there to the outbox.
-	unsent, held := s.session.HasUnsentRetained(t.Name, from), s.session.HoldsQoS0(t.Name)
+	unsent, err := s.session.HasUnsentRetained(t.Name, from)
+	held := s.session.HoldsQoS0(t.Name)
 	s.takeLocal()
 	busy = held || s.changes[t.Name] > 0
+	if err != nil {
+		return true, busy, err
+	}
 	if unsent || !busy {
-		return unsent, busy
+		return unsent, busy, nil
 	}
 
 	isPending := func(m *message) bool {
@@ -81,7 +86,7 @@ func (s *retainedSync) findChanges(t mirror.Topic) (pending, busy bool) {
 	o := s.outbox.contents()
 	pending = slices.ContainsFunc(o.queued, isPending) || slices.ContainsFunc(o.flight, isPending) ||
 		slices.ContainsFunc(o.aside, isPending)
-	return pending, busy
+	return pending, busy, nil
 }
 
 // incoming handles an incoming message, whose local topic is name. It may clear the RETAIN
@@ -106,7 +111,12 @@ func (s *retainedSync) incoming(p *mqtt.Publish, name string) (deliver bool) {
 		}
 	}
 	if t.TwoWay {
-		here.Pending, here.Busy = s.findChanges(t)
+		var err error
+		here.Pending, here.Busy, err = s.findChanges(t)
+		// The remote value may lose to a change that does not exist, so it has to be shown again.
+		if err != nil && in.Sum != here.Sum {
+			s.mirror.Retry()
+		}
 	}
 	seen, need := s.mirror.Seen(), s.mirror.Need(name)
 	action := s.mirror.Receive(t, in, here)

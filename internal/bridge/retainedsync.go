@@ -65,7 +65,7 @@ type retainedStore interface {
 type localSession interface {
 	State() (session.State, bool)
 	Position(id uint16) store.Position
-	HasUnsentRetained(name string, from []store.Position) bool
+	HasUnsentRetained(name string, from []store.Position) (bool, error)
 	HoldsQoS0(name string) bool
 
 	Share() int

@@ -36,7 +36,7 @@ type site struct {
 	logBytes    int64       // the limit on the size of the log, or 0
 	memory      int64       // session.Limits.ConsumerBytes
 	restored    bool        // the next start is the first after a restore
-	unreadable  atomic.Bool // reading a single message fails
+	unreadable  atomic.Bool // reading the log fails
 	sessions    *session.Manager
 	bridges     *consumer.Set
 
@@ -55,6 +55,14 @@ func (f faultyStore) Get(at store.Position) (store.Record, error) {
 		return store.Record{}, store.ErrUnavailable
 	}
 	return f.Store.Get(at)
+}
+
+// Read implements store.Log.
+func (f faultyStore) Read(from store.Position, q *store.Query, maxBytes int) ([]store.Record, int64, int64, error) {
+	if f.unreadable.Load() {
+		return nil, from.Offset, 0, store.ErrUnavailable
+	}
+	return f.Store.Read(from, q, maxBytes)
 }
 
 func simulate(t *testing.T, name string, test func(*testing.T, *site)) {

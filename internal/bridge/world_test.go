@@ -440,10 +440,10 @@ func (w *world) ClearRetained(string) *mqtt.Error {
 
 func (w *world) State() (session.State, bool) { return session.State{}, true }
 
-func (w *world) Position(id uint16) store.Position               { return store.Position{Offset: int64(id)} }
-func (w *world) HasUnsentRetained(string, []store.Position) bool { return false }
-func (w *world) HoldsQoS0(string) bool                           { return false }
-func (w *world) Share() int                                      { return 1 << 20 }
+func (w *world) Position(id uint16) store.Position                        { return store.Position{Offset: int64(id)} }
+func (w *world) HasUnsentRetained(string, []store.Position) (bool, error) { return false, nil }
+func (w *world) HoldsQoS0(string) bool                                    { return false }
+func (w *world) Share() int                                               { return 1 << 20 }
 func (w *world) Fill(d *session.Delivery, rec *store.Record) {
 	d.Record, d.Length = *rec, len(rec.Payload)
 }

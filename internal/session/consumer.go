@@ -51,6 +51,8 @@ type Consumer struct {
 	acks    inputBatch
 	packet  []byte
 	closed  bool
+
+	importedErr error // why EachImportedChange has not seen the whole imported backlog
 }
 
 // Attach opens the session of a consumer, and applies any change of its filters. It takes the

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -145,25 +146,35 @@ func eachDeletion(scan *store.Scan, visit func(*store.Record)) error {
 }
 
 // EachImportedChange calls visit for the messages with the RETAIN flag in the imported backlog,
-// which HasUnsentRetained does not search. It stops if the store fails.
+// which HasUnsentRetained does not search. If it cannot read them all, HasUnsentRetained returns
+// the error until that backlog has been sent.
 func (c *Consumer) EachImportedChange(visit func(*store.Record)) {
-	log := c.m.opts.Store
-	b, found := c.Before.Imported()
-	if !found {
-		return
+	if b, found := c.Before.Imported(); found {
+		c.importedErr = c.scanImported(b, visit)
 	}
+}
+
+func (c *Consumer) scanImported(b store.Imported, visit func(*store.Record)) (failure error) {
+	log := c.m.opts.Store
 	if _, err := log.Watch(b.Topic); err != nil {
-		return
+		return err
 	}
 	defer log.Unwatch(b.Topic)
-	for wrapped, err := range b.Scan(limitedReader{log, c.m.consumers.scans}).Records(context.Background()) {
+
+	scan := b.Scan(limitedReader{log, c.m.consumers.scans})
+	for wrapped, err := range scan.Records(context.Background()) {
 		if err != nil {
-			return
+			return err
 		}
-		if rec, err := carrier.Unwrap(log, wrapped); err == nil && rec.Retain {
+		switch rec, err := carrier.Unwrap(log, wrapped); {
+		case errors.Is(err, store.ErrExpired): // it will not be sent
+		case err != nil:
+			failure = err
+		case rec.Retain:
 			visit(&rec)
 		}
 	}
+	return failure
 }
 
 // HoldsQoS0 reports whether a QoS 0 message of a topic is waiting in memory behind the backlog.
@@ -175,34 +186,47 @@ func (c *Consumer) HoldsQoS0(name string) bool {
 
 // HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the
 // retained message of a topic. It ignores the messages below from, and may read the log.
-func (c *Consumer) HasUnsentRetained(name string, from []store.Position) bool {
+//
+// An error means that the answer is unknown, because a part of the backlog cannot be read. The
+// errors end when that part is available again, or when the session has moved past it.
+func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found bool, failure error) {
 	c.mu.Lock()
 	behind := slices.DeleteFunc(slices.Clone(c.out.cursors.List), func(p cursor.Cursor) bool { return p.Live })
 	waiting := c.out.resend.queuedMessagesLocked()
+	if c.out.hasImportedLocked() {
+		failure = c.importedErr
+	}
 	c.mu.Unlock()
-	// The messages in waiting are below the cursors, so the search has to begin at the first one.
-	isUnsent := func(rec store.Record) bool {
+
+	isUnsent := func(rec *store.Record) bool {
 		p := behind.Find(rec.Queue)
-		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(&rec) && !cursor.Below(rec.Position, from) &&
+		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(rec) && !cursor.Below(rec.Position, from) &&
 			((p != nil && (p.Since != 0 || rec.Offset >= p.Next)) || slices.Contains(waiting, rec.Position))
 	}
 	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}
 	for _, q := range c.m.opts.Store.Queues(name) {
-		at, found := c.findFirstUnsent(q, behind, waiting)
-		for found {
-			recs, next, _, err := c.m.opts.Store.Read(at, query, cursor.PageBytes)
-			if slices.ContainsFunc(recs, isUnsent) {
-				return true
+		first, hasBacklog, err := c.findFirstUnsent(q, behind, waiting)
+		failure = cmp.Or(failure, err)
+		if !hasBacklog {
+			continue
+		}
+
+		scan := store.Scan{Log: c.m.opts.Store, Query: query, From: first, To: store.ReadableEnd}
+		for rec, err := range scan.Records(context.Background()) {
+			if err != nil {
+				failure = cmp.Or(failure, err)
+			} else if isUnsent(rec) {
+				return true, nil
 			}
-			found, at.Offset = err == nil && next > at.Offset, next
 		}
 	}
-	return false
+	return false, failure
 }
 
-func (c *Consumer) findFirstUnsent(q store.Queue, behind cursor.List, waiting []store.Position) (at store.Position, found bool) {
+// findFirstUnsent returns where the unsent messages of q begin. The messages in waiting are below
+// the cursors, so the first of them is returned even if the cursor cannot be located.
+func (c *Consumer) findFirstUnsent(q store.Queue, behind cursor.List, waiting []store.Position) (at store.Position, found bool, err error) {
 	if p := behind.Find(q); p != nil {
-		var err error
 		at, err = cursor.Locate(c.m.opts.Store, *p)
 		found = err == nil
 	}
@@ -211,5 +235,5 @@ func (c *Consumer) findFirstUnsent(q store.Queue, behind cursor.List, waiting []
 			at, found = p, true
 		}
 	}
-	return at, found
+	return at, found, err
 }

@@ -144,3 +144,52 @@ func TestMissedWithStalledScan(t *testing.T) {
 		expect(1, nil, ErrBacklogPending)
 	})
 }
+
+func wantUnsentRetained(t *testing.T, c *Consumer, name string, want bool, wantErr error) {
+	t.Helper()
+	if got, err := c.HasUnsentRetained(name, nil); got != want || !errors.Is(err, wantErr) {
+		t.Errorf("%s: got %v, %v; want %v, %v", name, got, err, want, wantErr)
+	}
+}
+
+// A backlog that cannot be read does not pass for one without changes.
+func TestUnsentRetainedWithIncompleteScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, reads := newBrokerWithShortReads(t)
+		c := b.attachBridge()
+		reads.fails.Store(true)
+		wantUnsentRetained(t, c, "t/a", false, nil) // a session without a backlog needs no read
+
+		b.detachBridge(c)
+		b.appendToLog(&store.Message{Topic: "t/a", Payload: []byte("new"), QoS: 1, Retain: true})
+		c = b.attachBridge()
+		wantUnsentRetained(t, c, "t/a", false, store.ErrUnavailable)
+
+		reads.fails.Store(false)
+		wantUnsentRetained(t, c, "t/a", true, nil)
+		wantUnsentRetained(t, c, "t/b", false, nil)
+	})
+}
+
+// Any topic may have a change in an imported backlog that could not be read, until it is sent.
+func TestImportedChangesWithIncompleteScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, reads := newBrokerWithShortReads(t)
+		c := b.attachBridge()
+		b.detachBridge(c)
+		name := carrier.Topic("run", 1)
+		from := b.end(name)
+		b.appendToLog(carrier.Wrap(name, carrier.Delivery{QoS: 1, Retain: true}, &store.Message{Topic: "t/a", Payload: []byte("new")}))
+		imported := store.Imported{Topic: name, Queue: from.Queue, From: from.Offset, To: b.end(name).Offset}
+		testutil.Must(t, AddImported(t.Context(), reads, b.m.opts.Now, b.stored(c.id), imported))
+
+		reads.fails.Store(true)
+		c = b.attachBridge()
+		c.EachImportedChange(func(*store.Record) {})
+		reads.fails.Store(false)
+		wantUnsentRetained(t, c, "t/a", false, store.ErrUnavailable)
+
+		testutil.Eventually(t, "the backlog is sent", func() bool { return len(c.Take(nil)) > 0 })
+		wantUnsentRetained(t, c, "t/a", false, nil)
+	})
+}
