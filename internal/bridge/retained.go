@@ -6,7 +6,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -153,7 +152,7 @@ func (s *retainedSync) outgoing(m *message) {
 // keepsRetain reports whether a message that the session has just delivered is a change.
 func (s *retainedSync) keepsRetain(m *message) bool {
 	isBelow := func(ends []store.Position) bool {
-		return m.QoS > 0 && len(ends) > 0 && cursor.Below(s.session.Position(m.PacketID), ends)
+		return m.QoS > 0 && len(ends) > 0 && s.session.Position(m.PacketID).Below(ends)
 	}
 	replayed := isBelow(s.replayEnds)
 	// An export does not say which messages had been sent before.

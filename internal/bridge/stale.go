@@ -11,7 +11,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -157,7 +156,7 @@ func (s *retainedSync) start(past downtime, b oldBacklog) {
 	}
 	s.replayEnds = slices.DeleteFunc(s.replayEnds, func(end store.Position) bool {
 		end.Offset--
-		return len(past.before.Inflight) == 0 && cursor.Below(end, past.before.Cursor)
+		return len(past.before.Inflight) == 0 && end.Below(past.before.Cursor)
 	})
 	// A bridge that has never run has sent nothing, except under another name.
 	if ((past.backlogChanged || past.rolledBack) && !past.isBlank) || past.followsOtherName {
@@ -181,7 +180,7 @@ func (s *retainedSync) isUnqueued(rec *store.Record) bool {
 // findStaleChanges marks the changes that a comparison of the values would undo.
 func (s *retainedSync) findStaleChanges(past downtime, b oldBacklog) {
 	b.EachUnseenDeletion(slices.Collect(maps.Keys(s.out.subscriptions())), func(rec *store.Record) {
-		if !s.store.IsIncoming(rec) && (s.isUnqueued(rec) || cursor.Below(rec.Position, s.replayEnds)) {
+		if !s.store.IsIncoming(rec) && (s.isUnqueued(rec) || rec.Below(s.replayEnds)) {
 			s.mirror.Mark(rec.Topic, mirror.Unsure)
 		}
 	})
@@ -216,7 +215,7 @@ func (s *retainedSync) needOfImported(change *store.Record, backlogChanged bool)
 func (s *retainedSync) findUnseenChanges(past downtime, b oldBacklog) {
 	filters, since := slices.Collect(maps.Keys(s.out.subscriptions())), past.before.Cursor
 	mark := func(rec *store.Record) {
-		unseen := !cursor.Below(rec.Position, since) && !cursor.Below(rec.Position, s.replayEnds)
+		unseen := !rec.Below(since) && !rec.Below(s.replayEnds)
 		// The embedded store gives a QoS 0 message no offset. After a crash, it is sent again only
 		// if that cannot undo a change on the remote broker.
 		if since != nil && rec.Offset < 0 {

@@ -212,7 +212,7 @@ func (b *backlog) limitQueueLocked(ends []store.Position, queued int) {
 // readsQueuedLocked reports whether catch-up has yet to reach the ends from limitQueueLocked.
 func (b *backlog) readsQueuedLocked() bool {
 	return slices.ContainsFunc(b.out.cursors.List, func(c cursor.Cursor) bool {
-		return !c.Live && cursor.Below(store.Position{Queue: c.Queue, Offset: c.Next}, b.queuedBelow)
+		return !c.Live && store.Position{Queue: c.Queue, Offset: c.Next}.Below(b.queuedBelow)
 	})
 }
 
@@ -223,7 +223,7 @@ func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 	if own != nil {
 		limit = own.Queue.limit
 	}
-	if limit <= 0 || !cursor.Below(rec.Position, b.queuedBelow) || b.out.isExpired(rec) {
+	if limit <= 0 || !rec.Below(b.queuedBelow) || b.out.isExpired(rec) {
 		return true
 	}
 	b.queued++

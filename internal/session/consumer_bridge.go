@@ -75,7 +75,7 @@ func (c *Consumer) Position(id uint16) store.Position {
 }
 
 // PredatesAttach reports whether an unacknowledged message was published before Attach.
-func (c *Consumer) PredatesAttach(id uint16) bool { return cursor.Below(c.Position(id), c.ends) }
+func (c *Consumer) PredatesAttach(id uint16) bool { return c.Position(id).Below(c.ends) }
 
 // BacklogEnds returns, per queue, where the messages end that were pending at Attach.
 func (c *Consumer) BacklogEnds() (ends []store.Position) {

@@ -232,7 +232,7 @@ func (c *Consumer) settleFilters() bool {
 	c.changeMu.Lock()
 	defer c.changeMu.Unlock()
 	c.mu.Lock()
-	isBehind := func(p store.Position) bool { return cursor.Below(p, c.ends) }
+	isBehind := func(p store.Position) bool { return p.Below(c.ends) }
 	if c.hasEnded() || !c.out.cursors.Live() || len(c.retained.replays) > 0 ||
 		slices.ContainsFunc(c.out.cursors.Positions(c.m.opts.Router.Done), isBehind) {
 		c.mu.Unlock()

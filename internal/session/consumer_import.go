@@ -34,7 +34,7 @@ func AddImported(ctx context.Context, st store.Store, now func() time.Time, befo
 		}
 		// The consumer may have read past the carriers, and must not get those messages again.
 		for sub := range s.Filters() {
-			if !cursor.Below(next, sub.Start) {
+			if !next.Below(sub.Start) {
 				sub.Start = replacePositions(sub.Start, next)
 				changes = append(changes, subscribing(s.Client, *sub))
 			}

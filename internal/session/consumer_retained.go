@@ -200,7 +200,7 @@ func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found 
 
 	isUnsent := func(rec *store.Record) bool {
 		p := behind.Find(rec.Queue)
-		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(rec) && !cursor.Below(rec.Position, from) &&
+		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(rec) && !rec.Below(from) &&
 			((p != nil && (p.Since != 0 || rec.Offset >= p.Next)) || slices.Contains(waiting, rec.Position))
 	}
 	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}

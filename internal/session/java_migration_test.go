@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -361,7 +360,7 @@ func TestSavePositions(t *testing.T) {
 		me.gone()
 		got := <-left
 		for _, p := range got.open {
-			if !cursor.Below(p, got.cursor) {
+			if !p.Below(got.cursor) {
 				t.Errorf("the unacknowledged position %v is not below the cursor %v", p, got.cursor)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -150,7 +149,7 @@ func TestResendAfterCrash(t *testing.T) {
 		testutil.Eventually(t, "a checkpoint covers message 1", func() bool {
 			s, err := b.store.Load("sub")
 			return err == nil && s.Follows && len(s.Inflight) == 0 &&
-				cursor.Below(store.Position{Queue: q, Offset: acknowledged - 1}, s.Cursor)
+				store.Position{Queue: q, Offset: acknowledged - 1}.Below(s.Cursor)
 		})
 		pub.send("t", "2", 1)
 		sub.wantPublish("t", "2", 1)

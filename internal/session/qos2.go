@@ -2,7 +2,6 @@ package session
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -38,7 +37,7 @@ func (q *qos2Sender) resumedLocked() []store.Position { return q.state.get().res
 
 // hasStartedFromLocked reports whether a delivery has started at p or later in the same queue.
 func (q *qos2Sender) hasStartedFromLocked(p store.Position) bool {
-	return cursor.Below(p, q.state.get().startedBelow)
+	return p.Below(q.state.get().startedBelow)
 }
 
 // hasUnrecordedLocked reports whether recordAll has work to do.

@@ -3,12 +3,11 @@ package session
 import (
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // mayHaveSentLocked reports whether an earlier connection may have sent the message at p.
-func (r *resender) mayHaveSentLocked(p store.Position) bool { return cursor.Below(p, r.dupBelow) }
+func (r *resender) mayHaveSentLocked(p store.Position) bool { return p.Below(r.dupBelow) }
 
 // sentUpToLocked returns, per queue, the offset below which this connection or an earlier one may
 // have sent messages. Messages below that offset are redelivered with DUP set. next is the cursor
@@ -26,7 +25,7 @@ func (r *resender) sentUpToLocked(next []store.Position) []store.Position {
 	}
 	ahead := len(v) > placed
 	for i := range placed {
-		ahead = ahead || cursor.Below(next[i], v)
+		ahead = ahead || next[i].Below(v)
 	}
 	if !ahead {
 		return nil

@@ -179,7 +179,7 @@ func (rd *retainedDelivery) noteOvertakenLocked(rec *store.Record) {
 	}
 	rd.overtaken[strings.Clone(rec.Topic)] = rd.lastReplay
 	for _, r := range rd.replays {
-		if (!r.routed || cursor.Below(rec.Position, r.liveFrom)) && len(r.sub.sentLive) < maxOvertaken {
+		if (!r.routed || rec.Below(r.liveFrom)) && len(r.sub.sentLive) < maxOvertaken {
 			r.sub.sentLive = append(r.sub.sentLive, rec.Position)
 		}
 	}

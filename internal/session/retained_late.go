@@ -3,7 +3,6 @@ package session
 import (
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -25,7 +24,7 @@ const maxLateRetained = 1000
 // given position, but did not.
 func (s *subscription) missesRetainedLocked(at store.Position) bool {
 	return s.retainHandling <= retainIfNew &&
-		(cursor.Below(at, s.Start) || (cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at)))
+		(at.Below(s.Start) || (at.Below(s.liveFrom) && !slices.Contains(s.sentLive, at)))
 }
 
 // sendLateRetained queues rec for the subscriptions that missed it.

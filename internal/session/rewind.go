@@ -143,7 +143,7 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 // from the given positions.
 func voidSent2From(s *store.Session, from []store.Position) (changes []store.Change) {
 	for _, at := range s.ValidSent2() {
-		if cursor.Has(from, at.Queue) && !cursor.Below(at, from) {
+		if cursor.Has(from, at.Queue) && !at.Below(from) {
 			changes = append(changes, subscribing(s.Client, store.VoidSent2(at)))
 		}
 	}

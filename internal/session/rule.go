@@ -5,7 +5,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -64,7 +63,7 @@ func (d *delivery) apply(
 // is only delivered live, and a QoS 2 delivery must not start twice. sent2 is store.Session.Sent2.
 func waitsInLog(at store.Position, qos byte, sent2 []store.Position) bool {
 	at.Offset--
-	return qos == 1 || (qos == 2 && !cursor.Below(at, sent2))
+	return qos == 1 || (qos == 2 && !at.Below(sent2))
 }
 
 // readableBy returns the router.Subscription.Only that the given permissions impose on s.

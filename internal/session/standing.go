@@ -46,7 +46,7 @@ func (m *Manager) StandingOf(client string, rec *store.Record) (Standing, error)
 	}
 	// In a cluster, only Store.Connect finds out how far a failed node may have come.
 	failed := m.opts.Store.Clustered() && (stored.Connected || stored.UncleanDisconnect)
-	return m.standingOfDue(rec, failed || cursor.Below(rec.Position, stored.SentUpTo)), nil
+	return m.standingOfDue(rec, failed || rec.Below(stored.SentUpTo)), nil
 }
 
 func (m *Manager) standingOfDue(rec *store.Record, mayHaveSent bool) Standing {
@@ -62,7 +62,7 @@ func (m *Manager) standingOfDue(rec *store.Record, mayHaveSent bool) Standing {
 // isDue reports whether a stored session has yet to read rec from the log.
 func (m *Manager) isDue(s *store.Session, rec *store.Record) (bool, error) {
 	if _, _, wanted := m.Stored(s).Unsent(rec); !wanted || cursor.Has(s.Cursor, rec.Queue) {
-		return wanted && !cursor.Below(rec.Position, s.Cursor), nil
+		return wanted && !rec.Below(s.Cursor), nil
 	}
 	missed, err := m.Missed(s)
 	if err != nil {

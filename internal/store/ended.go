@@ -200,7 +200,7 @@ func (set *EndedFilters) Condition(client string, sub *Subscription, wants func(
 	}
 	origin := OriginOf(client)
 	return func(rec *Record) bool {
-		isOlder := slices.ContainsFunc(sub.Start, func(at Position) bool { return at.Queue == rec.Queue && rec.Offset < at.Offset })
+		isOlder := rec.Below(sub.Start)
 		return (!isOlder || set.InheritedQoS(rec, sub.Since, origin) > 0) && (wants == nil || wants(rec))
 	}
 }

@@ -75,6 +75,16 @@ type Position struct {
 	Offset int64
 }
 
+// Below reports whether p is before the position that v has for the same queue.
+func (p Position) Below(v []Position) bool {
+	for _, at := range v {
+		if at.Queue == p.Queue {
+			return p.Offset < at.Offset
+		}
+	}
+	return false
+}
+
 // Message is a published message, as passed to Log.Append.
 type Message struct {
 	Topic   string

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/receipt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -117,7 +116,7 @@ func (t *responseTopic) Deliver(rec *store.Record, _ []*router.Subscription) {
 		return
 	}
 	for _, c := range t.uncorrelated {
-		if rec.Offset < 0 || !cursor.Below(rec.Position, c.start) {
+		if rec.Offset < 0 || !rec.Below(c.start) {
 			t.offerLocked(c, rec)
 		}
 	}

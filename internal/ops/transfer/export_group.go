@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -87,7 +86,7 @@ func (e *exporter) writeGroup(g *store.Group) error {
 	}
 	return e.run(&s, func(rec *store.Record) error {
 		if rec.QoS == 0 || handled[rec.Position] || progress.Order.ByTopic.CoversTopic(rec) ||
-			cursor.Below(rec.Position, progress.At[store.UnitOf(rec.Position)]) {
+			rec.Below(progress.At[store.UnitOf(rec.Position)]) {
 			return nil
 		}
 		return write(rec)

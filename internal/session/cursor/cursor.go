@@ -263,13 +263,3 @@ func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 func Has(v []store.Position, q store.Queue) bool {
 	return slices.ContainsFunc(v, func(p store.Position) bool { return p.Queue == q })
 }
-
-// Below reports whether p is before the position that v has for the same queue.
-func Below(p store.Position, v []store.Position) bool {
-	for _, at := range v {
-		if at.Queue == p.Queue {
-			return p.Offset < at.Offset
-		}
-	}
-	return false
-}

@@ -199,8 +199,8 @@ func (d *byTopic) deliverLocked(rec *store.Record) {
 // advanceLocked handles the message at a lane's cursor. It returns false if it has to wait.
 func (d *byTopic) advanceLocked(l *lane, rec *store.Record) bool {
 	switch _, begun := d.g.qos2Started[rec.Position]; {
-	case !d.g.sub.Wants(rec.Position) || cursor.Below(rec.Position, d.g.part.share.At[store.UnitOf(rec.Position)]):
-	case rec.QoS == 0 && ((!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue]) || cursor.Below(rec.Position, l.pastQoS0)):
+	case !d.g.sub.Wants(rec.Position) || rec.Below(d.g.part.share.At[store.UnitOf(rec.Position)]):
+	case rec.QoS == 0 && ((!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue]) || rec.Below(l.pastQoS0)):
 	case begun:
 		d.holdStartedLocked(l, rec.Position)
 	default:

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -92,7 +91,7 @@ func (r *rewindRequest) Appended(_ uint64, _ store.Position, err error) {
 func (g *Group) moveToLocked(to []store.Position) {
 	g.sub.Start, g.dirty = nil, true
 	skip := func(at store.Position) bool {
-		skipped := cursor.Below(at, to)
+		skipped := at.Below(to)
 		if skipped {
 			delete(g.outstanding, at)
 		}
@@ -101,7 +100,7 @@ func (g *Group) moveToLocked(to []store.Position) {
 	g.returned = slices.DeleteFunc(g.returned, skip)
 	g.dispatcher.rewindLocked(to, skip)
 	for _, m := range g.declined.list {
-		if cursor.Below(m.rec.Position, to) {
+		if m.rec.Below(to) {
 			g.settleLocked(m)
 		}
 	}

@@ -74,7 +74,7 @@ func (d *roundRobin) isMineLocked(rec *store.Record) bool {
 		return true
 	}
 	u := store.UnitOf(p)
-	return d.g.part.units.Has(u) && !cursor.Below(p, d.ahead[u]) && !d.topicCursors.CoversTopic(rec)
+	return d.g.part.units.Has(u) && !p.Below(d.ahead[u]) && !d.topicCursors.CoversTopic(rec)
 }
 
 // cursorLocked returns the group's cursor for q. A newly discovered queue is read from the time
