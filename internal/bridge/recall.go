@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
@@ -47,8 +46,7 @@ func (s *retainedSync) awaitsRecall() bool {
 func (s *retainedSync) twoWayFilters() (filters []string) {
 	for filter := range s.in.subscriptions() {
 		if slices.ContainsFunc(s.config.Rules, func(rule Rule) bool {
-			_, overlaps := topic.Overlap(strings.Split(filter, "/"), strings.Split(rule.remoteFilter(), "/"))
-			return rule.Out && s.config.OutgoingRetain && overlaps
+			return rule.Out && s.config.OutgoingRetain && topic.Overlaps(filter, rule.remoteFilter())
 		}) {
 			filters = append(filters, filter)
 		}

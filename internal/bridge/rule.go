@@ -163,10 +163,7 @@ func (rs routes) subscriptions() map[string]byte {
 // overlaps reports whether a route can match a message of the given subscription.
 func (rs routes) overlaps(subscription string) bool {
 	_, filter, _, _ := topic.ParseFilter(subscription, true)
-	return slices.ContainsFunc(rs, func(r route) bool {
-		_, found := topic.Overlap(strings.Split(filter, "/"), strings.Split(r.filter, "/"))
-		return found
-	})
+	return slices.ContainsFunc(rs, func(r route) bool { return topic.Overlaps(filter, r.filter) })
 }
 
 // qosOf returns the highest QoS of the routes that match a topic.

@@ -2,7 +2,6 @@ package session
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -77,7 +76,7 @@ func (s *subscription) hasBacklog() bool { return s.QoS > 0 && s.share == "" && 
 
 func (set *subscriptionSet) heirsOf(s *subscription) (heirs []*subscription) {
 	for _, other := range set.all {
-		if other != s && other.hasBacklog() && overlaps(s.Filter, other.Filter) {
+		if other != s && other.hasBacklog() && topic.Overlaps(s.Filter, other.Filter) {
 			heirs = append(heirs, other)
 		}
 	}
@@ -89,21 +88,6 @@ func startIn(start []store.Position, q store.Queue) int64 {
 		return start[i].Offset
 	}
 	return store.NoStart
-}
-
-// overlaps reports whether a topic can match both filters. Most pairs differ in a level without
-// wildcards, which it finds without allocating.
-func overlaps(a, b string) bool {
-	for x, y := a, b; x != "" && y != ""; {
-		var left, right string
-		left, x, _ = strings.Cut(x, "/")
-		right, y, _ = strings.Cut(y, "/")
-		if left != right && left != "+" && left != "#" && right != "+" && right != "#" {
-			return false
-		}
-	}
-	_, ok := topic.Overlap(strings.Split(a, "/"), strings.Split(b, "/"))
-	return ok
 }
 
 // finishedBelowLocked returns the offset below which the session needs no message of q any more.

@@ -2,7 +2,7 @@ package topic
 
 import "strings"
 
-// These functions compare two filters, each given as a list of levels.
+// These functions compare two filters. A filter of type []string is a list of levels.
 
 // Covers reports whether filter a matches every topic that b matches. It may wrongly return false
 // for "+/#", which is equivalent to "#".
@@ -19,6 +19,21 @@ func Covers(a, b []string) bool {
 		}
 	}
 	return len(a) == len(b)
+}
+
+// Overlaps reports whether a topic can match both filters. Most pairs differ in a level without
+// wildcards, which it finds without allocating.
+func Overlaps(a, b string) bool {
+	for x, y := a, b; x != "" && y != ""; {
+		var left, right string
+		left, x, _ = strings.Cut(x, "/")
+		right, y, _ = strings.Cut(y, "/")
+		if left != right && left != "+" && left != "#" && right != "+" && right != "#" {
+			return false
+		}
+	}
+	_, ok := Overlap(strings.Split(a, "/"), strings.Split(b, "/"))
+	return ok
 }
 
 // Overlap returns a filter for the topics that match both a and b. ok is false if there are no such
