@@ -47,7 +47,7 @@ func (l *loader) completeRocketMQ(confDir string) {
 }
 
 // minHeartbeats is the minimum number of heartbeat intervals in nodeTimeout. A busy node may take
-// up to three intervals to repeat its heartbeat; see package changelog.
+// up to three intervals to repeat its heartbeat; see package sessionlog.
 const minHeartbeats = 4
 
 // defaultMaxMessageSize is the default of RocketMQ's maxMessageSize, in bytes.

@@ -78,7 +78,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	if r := n.rocketmq; r != nil {
 		s.OfflineSessions = r.SessionLog().Tally().Offline() // other nodes have clients too
 		s.RocketMQ = &metrics.RocketMQ{
-			Store: r.Stats(), Sessions: r.ChangelogStats(), Retained: r.RetainedStats(), Client: n.client.Stats(),
+			Store: r.Stats(), Sessions: r.SessionLogStats(), Retained: r.RetainedStats(), Client: n.client.Stats(),
 			Discarded: n.router.Unmatched(), IndexBytes: r.IndexBytes(), Unavailable: r.Accepting() != nil,
 		}
 	}

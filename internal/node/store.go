@@ -17,7 +17,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -26,6 +25,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // BansFile is the journal of the bans, in dataDir.
@@ -231,7 +231,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 
 		SessionExpiry: config.NegativeIfNever(c.Sessions.MaxExpiry),
 		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
-		Timers: changelog.Timers{
+		Timers: sessionlog.Timers{
 			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout,
 			HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
 		},

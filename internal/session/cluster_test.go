@@ -11,8 +11,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -27,7 +27,7 @@ type cluster struct {
 
 	mu   sync.Mutex
 	more sync.Cond
-	log  [clusterQueues][]changelog.Entry
+	log  [clusterQueues][]sessionlog.Entry
 }
 
 const (
@@ -40,7 +40,7 @@ type process struct {
 	store.Store
 	*broker
 	cluster *cluster
-	log     *changelog.Changelog
+	log     *sessionlog.Core
 	events  store.Events
 	tasks   sync.WaitGroup
 
@@ -86,9 +86,9 @@ func (c *cluster) start() {
 	c.t.Helper()
 	p := &process{Store: c.store, cluster: c}
 	var err error
-	p.log, err = changelog.Open(changelog.Options{
+	p.log, err = sessionlog.Open(sessionlog.Options{
 		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p},
-		Timers: changelog.Timers{HeartbeatInterval: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
+		Timers: sessionlog.Timers{HeartbeatInterval: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
 		Taken:  func(client string) { p.events.OwnerChanged(client) },
 		Shared: func(filter string) { p.events.GroupChanged(filter) },
 	})
@@ -153,10 +153,10 @@ func (p *process) isDead() bool {
 // recordsOf is a node's writer for the session log.
 type recordsOf struct{ p *process }
 
-// Unavailable implements changelog.Log.
+// Unavailable implements sessionlog.Log.
 func (recordsOf) Unavailable(int) error { return nil }
 
-// Append implements changelog.Log.
+// Append implements sessionlog.Log.
 func (r recordsOf) Append(q int, record []byte) {
 	p := r.p
 	if p.isDead() {
@@ -168,7 +168,7 @@ func (r recordsOf) Append(q int, record []byte) {
 	if p.paused {
 		return
 	}
-	c.log[q] = append(c.log[q], changelog.Entry{Offset: int64(len(c.log[q])), Time: time.Now().UnixMilli(), Data: record})
+	c.log[q] = append(c.log[q], sessionlog.Entry{Offset: int64(len(c.log[q])), Time: time.Now().UnixMilli(), Data: record})
 	c.more.Broadcast()
 }
 
@@ -244,7 +244,7 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 		done.Appended(token, store.Position{}, err)
 		return
 	}
-	w.claim = changelog.Claim{Since: before.Since + 1}
+	w.claim = sessionlog.Claim{Since: before.Since + 1}
 	p.log.ClaimWill(m.Client, m.WillID, before, w.claim, w)
 }
 
@@ -252,7 +252,7 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 type claimed struct {
 	p     *process
 	m     store.Message
-	claim changelog.Claim
+	claim sessionlog.Claim
 	done  store.Completion
 	token uint64
 }

@@ -126,13 +126,13 @@ func (in *receiver) intern(name []byte) string {
 // if so repeats the PUBREC [MQTT-4.3.3-10]. If the original is still being stored, its own PUBREC
 // is pending and no second one is sent.
 func (in *receiver) ackDuplicateLocked(id uint16) bool {
-	receipt := in.qos2.edit().received.Get(id)
-	if receipt != nil && *receipt != inflight.Storing && !in.ignoresPublishes {
+	step := in.qos2.edit().received.Get(id)
+	if step != nil && *step != inflight.Storing && !in.ignoresPublishes {
 		acks := &in.qos2.edit().acks
 		acks.Complete(acks.Push(id), mqtt.Success)
 		in.acknowledge2Locked()
 	}
-	return receipt != nil
+	return step != nil
 }
 
 // awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
@@ -319,8 +319,8 @@ func (in *receiver) acknowledge2Locked() {
 		}
 		if code >= mqtt.UnspecifiedError {
 			in.forget(id) // an error ends the exchange [MQTT-4.3.3-9]
-		} else if receipt := in.qos2.edit().received.Get(id); receipt != nil && *receipt == inflight.Storing {
-			*receipt = inflight.Stored
+		} else if step := in.qos2.edit().received.Get(id); step != nil && *step == inflight.Storing {
+			*step = inflight.Stored
 		}
 		in.answerLocked(mqtt.PUBREC, id, code)
 	}

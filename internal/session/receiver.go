@@ -33,7 +33,7 @@ type receiver struct {
 // incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.
 type incomingQoS2 struct {
 	acks     inflight.AckRing
-	received inflight.Receipts // messages that are not released yet
+	received inflight.Incoming // messages that are not released yet
 	// the packet IDs in received that were carried over from an earlier connection
 	resumed map[uint16]bool
 }
@@ -84,8 +84,8 @@ func (in *receiver) wake() {
 // pubrel handles PUBREL. For a persistent session, the release of the packet ID is made durable
 // before PUBCOMP is sent.
 func (in *receiver) pubrel(id uint16) error {
-	receipts, ok := in.env.opts.Store.(store.Receipts)
-	durably, err := in.release(id, ok && receipts.HasOpenReceipt(in.id, id))
+	intents, ok := in.env.opts.Store.(store.Intents)
+	durably, err := in.release(id, ok && intents.HasOpenIntent(in.id, id))
 	if err != nil || !durably {
 		return err
 	}
@@ -95,26 +95,26 @@ func (in *receiver) pubrel(id uint16) error {
 
 // release answers a PUBREL immediately if it can. Otherwise it may set durably, which means that
 // the caller has to record the release in the store before PUBCOMP is sent.
-func (in *receiver) release(id uint16, hasOpenReceipt bool) (durably bool, err error) {
+func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	// The client's previous node sent PUBREC, but lost the session before it could record that.
-	if hasOpenReceipt && in.qos2.edit().received.Get(id) == nil {
+	if hasOpenIntent && in.qos2.edit().received.Get(id) == nil {
 		in.resumeLocked(id)
 	}
-	receipt := in.qos2.edit().received.Get(id)
+	step := in.qos2.edit().received.Get(id)
 	switch {
-	case receipt == nil:
+	case step == nil:
 		// MQTT 3 omits the reason code
 		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound))
-	case *receipt == inflight.Storing:
+	case *step == inflight.Storing:
 		return false, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREL before PUBREC"}
-	case *receipt == inflight.Releasing: // a duplicate; the PUBCOMP for the first PUBREL is pending
+	case *step == inflight.Releasing: // a duplicate; the PUBCOMP for the first PUBREL is pending
 	case in.expiry == 0:
 		in.forget(id)
 		in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
 	default:
-		*receipt = inflight.Releasing
+		*step = inflight.Releasing
 		in.otherAcks++
 		return true, nil
 	}

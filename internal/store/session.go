@@ -103,7 +103,7 @@ type Session struct {
 	Received []uint16
 	// Pending lists incoming QoS 2 messages whose write has no recorded result yet, so they may or
 	// may not have been stored. Only the store itself uses this field.
-	Pending []Receipt
+	Pending []Intent
 	// Will is the session's will message, or nil.
 	Will *Will
 	// WillAt is when the will is due, in Unix milliseconds. It is 0 while the client is connected.
@@ -184,10 +184,10 @@ type PendingWill struct {
 // Immediately is the value of Change.WillAt for a will that is due as soon as the connection ends.
 const Immediately int64 = 1
 
-// Receipt describes an incoming QoS 2 message that is about to be stored. Stores that keep messages
-// separate from the session log need receipts, because they cannot write a message and its packet
+// Intent describes an incoming QoS 2 message that is about to be stored. Stores that keep messages
+// separate from the session log need intents, because they cannot write a message and its packet
 // ID atomically.
-type Receipt struct {
+type Intent struct {
 	PacketID uint16
 	// Key uniquely identifies the message. Every attempt to store the message uses the same key.
 	Key string
@@ -198,11 +198,11 @@ type Receipt struct {
 	Since int64    // earliest possible time of storage, in Unix milliseconds
 }
 
-// Receipts is implemented by the stores that use receipts.
-type Receipts interface {
-	// HasOpenReceipt reports whether a client of this node has a receipt without a result, whose
+// Intents is implemented by the stores that use intents.
+type Intents interface {
+	// HasOpenIntent reports whether a client of this node has an intent without a result, whose
 	// message is not being sent. A PUBREL for it needs a Release change. It does not block.
-	HasOpenReceipt(client string, packetID uint16) bool
+	HasOpenIntent(client string, packetID uint16) bool
 }
 
 // Inflight is a message that was sent to a client and is not yet fully acknowledged.
@@ -304,17 +304,17 @@ const (
 
 	// The remaining kinds are for stores that keep messages separate from the session log.
 
-	// Receive adds Receipt to Session.Pending, replacing any receipt with the same packet ID.
+	// Receive adds Intent to Session.Pending, replacing any intent with the same packet ID.
 	Receive
-	// Receipted records that an incoming message was stored. It moves PacketID from Session.Pending
+	// Fulfilled records that an incoming message was stored. It moves PacketID from Session.Pending
 	// to Session.Received, and does nothing if the ID is not pending.
-	Receipted
+	Fulfilled
 	// Refused records that an incoming message was not stored and never will be. It removes
 	// PacketID from Session.Pending.
 	Refused
-	// Note stores Value, which is opaque, for the queue Cursor[0].Queue, replacing the previous
-	// value. An empty Value deletes the note. Client is empty.
-	Note
+	// Bookmark stores Value, which is opaque, for the queue Cursor[0].Queue, replacing the previous
+	// value. An empty Value deletes the bookmark. Client is empty.
+	Bookmark
 )
 
 // Change is one entry of the session log. Kind determines which of the other fields are used.
@@ -336,6 +336,6 @@ type Change struct {
 	WillAt       int64
 	Stops        bool
 	SentUpTo     []Position
-	Receipt      Receipt
+	Intent       Intent
 	Value        []byte
 }

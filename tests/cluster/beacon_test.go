@@ -92,7 +92,7 @@ func (m *monitor) packet(l *link, packet any) {
 		l.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 	case state == "offline" && p.QoS == 2:
 		if m.unreleased[p.PacketID] == nil { // otherwise it is a retransmission [MQTT-4.3.3-10]
-			m.unreleased[p.PacketID] = &receipt{}
+			m.unreleased[p.PacketID] = &unreleasedMessage{}
 			m.recordWill(willKey{topic, n})
 		}
 		l.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -47,7 +47,7 @@ func TestOneBrokerKilled(t *testing.T) {
 // brokers has eight queues of the session log, and the first broker's queues come first.
 func (c *workload) sessionsOnBroker(broker int) (selected []*roamer) {
 	for _, r := range c.roamers {
-		if changelog.QueueOf(r.id, 16)/8 == broker {
+		if sessionlog.QueueOf(r.id, 16)/8 == broker {
 			selected = append(selected, r)
 		}
 	}

@@ -20,8 +20,8 @@ type reader struct {
 	ordered bool
 
 	got        map[*stream]*streamStats
-	unreleased map[uint16]*receipt // QoS 2 packet IDs awaiting PUBREL
-	repeats    int                 // number of repeated deliveries
+	unreleased map[uint16]*unreleasedMessage // QoS 2 packet IDs awaiting PUBREL
+	repeats    int                           // number of repeated deliveries
 	suback     chan *mqtt.Suback
 }
 
@@ -32,8 +32,8 @@ type streamStats struct {
 	last       int
 }
 
-// receipt is a received QoS 2 message that is awaiting PUBREL.
-type receipt struct {
+// unreleasedMessage is a received QoS 2 message that is awaiting PUBREL.
+type unreleasedMessage struct {
 	payload string
 	conn    int // number of the connection on which it last arrived
 }
@@ -41,7 +41,7 @@ type receipt struct {
 func newReader(id string, v mqtt.Version, qos byte, filter string, streams []*stream) *reader {
 	r := &reader{
 		qos: qos, filter: filter, streams: map[string]*stream{}, ordered: true,
-		got: map[*stream]*streamStats{}, unreleased: map[uint16]*receipt{}, suback: make(chan *mqtt.Suback, 1),
+		got: map[*stream]*streamStats{}, unreleased: map[uint16]*unreleasedMessage{}, suback: make(chan *mqtt.Suback, 1),
 	}
 	for _, s := range streams {
 		r.streams[s.name] = s
@@ -109,7 +109,7 @@ func (r *reader) handleQoS2(l *link, s *stream, n int, p *mqtt.Publish) {
 	switch {
 	case is == nil:
 		r.record(s, n, p)
-		is = &receipt{payload: string(p.Payload)}
+		is = &unreleasedMessage{payload: string(p.Payload)}
 		r.unreleased[p.PacketID] = is
 	case is.payload != string(p.Payload):
 		r.noteFaultLocked("%s arrived with packet ID %d, which %s still uses", p.Payload, p.PacketID, is.payload)

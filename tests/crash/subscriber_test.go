@@ -22,8 +22,8 @@ type subscriber struct {
 	// number of broker restarts for which it stays offline after its first few messages
 	offlineRestarts int
 
-	unreleased  map[uint16]*receipt // received QoS 2 messages awaiting PUBREL, by packet ID
-	unackedQoS1 map[uint16]message  // unacknowledged QoS 1 messages of this connection
+	unreleased  map[uint16]*unreleasedMessage // by packet ID
+	unackedQoS1 map[uint16]message            // unacknowledged QoS 1 messages of this connection
 	// the connection on which each QoS 2 packet ID was last released
 	releasedOn map[uint16]int
 	// number of messages received on this connection whose PUBACK or PUBCOMP has not been sent yet
@@ -45,8 +45,8 @@ func (f filter) matches(s *stream) bool {
 	return err == nil && topic.Match(inner, s.topic)
 }
 
-// receipt is a received QoS 2 message that is awaiting PUBREL.
-type receipt struct {
+// unreleasedMessage is a received QoS 2 message that is awaiting PUBREL.
+type unreleasedMessage struct {
 	message
 	conn     int  // the connection on which it last arrived
 	answered bool // PUBREC was sent
@@ -73,7 +73,7 @@ func (s *subscriber) granted(st *stream) (qos byte, ids []uint32) {
 
 // subscribe creates the session, and returns once every filter is acknowledged.
 func (s *subscriber) subscribe() error {
-	s.unreleased, s.releasedOn = map[uint16]*receipt{}, map[uint16]int{}
+	s.unreleased, s.releasedOn = map[uint16]*unreleasedMessage{}, map[uint16]int{}
 	l, _, err := s.connect(persistent())
 	if err != nil {
 		return err
@@ -316,7 +316,7 @@ func (s *subscriber) handleQoS2(p *mqtt.Publish, m message) error {
 	r := s.unreleased[p.PacketID]
 	switch {
 	case r == nil:
-		s.unreleased[p.PacketID] = &receipt{message: m, conn: s.conns}
+		s.unreleased[p.PacketID] = &unreleasedMessage{message: m, conn: s.conns}
 		return s.record(m, true, p.Dup)
 	case r.message != m:
 		return s.failure("%s arrived with packet ID %d, which %s still uses", m, p.PacketID, r)

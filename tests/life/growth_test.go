@@ -68,7 +68,7 @@ var fillingSlowly = map[string]int64{
 	"/MANIFEST-N":    128 << 10, // kv.maxManifestBytes, for this and the previous manifest
 	"gateway/index/": 512 << 10, // the one run that is younger than retentionTime
 	"/ballast/N":     8 << 20,   // space.maxBallast
-	"'b'":            16 << 10,  // the nodes of measureStartup, for changelog.fencedPeerTTL
+	"'b'":            16 << 10,  // the nodes of measureStartup, for sessionlog.fencedPeerTTL
 
 	"bridge/mirror.(*Mirror).put":               4 << 20,   // mirror.Limits
 	"protocol/remoting.append":                  4 << 20,   // remoting.maxRetainedBuffer

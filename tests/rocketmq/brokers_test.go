@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -96,7 +96,7 @@ func countMessages(t *testing.T, c *rocketmqtest.Cluster, i int, topic string) (
 // brokers has eight queues of the session log, and the first broker's queues come first.
 func idOnBroker(broker int) string {
 	for i := 0; ; i++ {
-		if id := fmt.Sprint("brokers-away-", i); changelog.QueueOf(id, 16)/8 == broker {
+		if id := fmt.Sprint("brokers-away-", i); sessionlog.QueueOf(id, 16)/8 == broker {
 			return id
 		}
 	}

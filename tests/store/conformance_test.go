@@ -16,12 +16,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -57,7 +57,7 @@ func newBackend(t *testing.T, clock *storetest.Clock, o remoting.Options, prefix
 		Open: func() (store.Store, error) {
 			return rocketmq.Open(rocketmq.Options{
 				Client: client, Dir: dir, Logger: testkit.Logger(), Clock: clock.Now, Group: group,
-				Prefix: registry.Prefix(prefix), Timers: changelog.Timers{FenceAfter: 5 * time.Minute},
+				Prefix: registry.Prefix(prefix), Timers: sessionlog.Timers{FenceAfter: 5 * time.Minute},
 				Retained: &retain.Limits{}, DefaultTopic: "MQTT_DEFAULT", TopicQueues: queues,
 			})
 		},

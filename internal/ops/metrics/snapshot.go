@@ -13,10 +13,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Sources holds the statistics of a node's components, in their own types. The families read them
@@ -49,7 +49,7 @@ type Sources struct {
 // RocketMQ holds the sources that exist only on RocketMQ.
 type RocketMQ struct {
 	Store    *rocketmq.Stats
-	Sessions *changelog.Stats
+	Sessions *sessionlog.Stats
 	Retained *retained.Stats // nil if retained messages are disabled
 	Client   remoting.Stats
 

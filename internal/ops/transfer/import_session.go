@@ -197,8 +197,8 @@ func (w *sessionWriter) writeQoS2State() (qos1 []store.Inflight) {
 		return qos1
 	}
 	for _, id := range w.backlog.session.Received {
-		w.change(store.Change{Kind: store.Receive, Receipt: store.Receipt{PacketID: id}})
-		w.change(store.Change{Kind: store.Receipted, PacketID: id})
+		w.change(store.Change{Kind: store.Receive, Intent: store.Intent{PacketID: id}})
+		w.change(store.Change{Kind: store.Fulfilled, PacketID: id})
 	}
 	return qos1
 }

@@ -26,7 +26,7 @@ type Store interface {
 	store.Directory
 }
 
-// Cluster is the additional state of a clustered store; see changelog.Changelog.
+// Cluster is the additional state of a clustered store; see sessionlog.Core.
 type Cluster interface {
 	WholeShare(filter string) (*store.Share, error)
 	CheckComplete() error

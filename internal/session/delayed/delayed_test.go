@@ -178,7 +178,7 @@ func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
 			return true
 		}))
 		done := make(completion, 1)
-		n.opts.Store.Change(&store.Change{Kind: store.Receive, Client: "pub", Receipt: store.Receipt{
+		n.opts.Store.Change(&store.Change{Kind: store.Receive, Client: "pub", Intent: store.Intent{
 			PacketID: p.PacketID, Key: key, Sum: ^xxhash.Sum64String("t/a\x00once"),
 		}}, done, 0)
 		testutil.Must(t, <-done)

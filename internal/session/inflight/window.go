@@ -1,6 +1,6 @@
 // Package inflight tracks the messages in flight between the broker and one client. Window holds
 // unacknowledged outgoing messages, AckRing holds the pending acknowledgments of incoming messages,
-// and Receipts holds the incoming QoS 2 messages that are not released yet.
+// and Incoming holds the received QoS 2 messages that are not released yet.
 //
 // None of the types are safe for concurrent use.
 package inflight

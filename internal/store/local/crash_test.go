@@ -88,7 +88,7 @@ func (a stepCompletion) Appended(_ uint64, _ store.Position, err error) {
 // steps issues n random steps, a few at a time. It stops early if the store fails.
 func (h *history) steps(n int) {
 	h.t.Helper()
-	script := storetest.Script{Rng: h.rng, Now: h.clock.Now, Changelog: true}
+	script := storetest.Script{Rng: h.rng, Now: h.clock.Now, SessionLog: true}
 	for n > 0 && h.store.Err() == nil {
 		group := min(n, 1+h.rng.IntN(4))
 		n -= group

@@ -289,8 +289,8 @@ func TestInvalidChangeIsRejected(t *testing.T) {
 	}
 	for _, kind := range []store.ChangeKind{
 		store.Send2, store.Pubrec, store.Done2, store.Receive, // without a message
-		store.Note,              // without a queue
-		0, store.Note + 1, 0xFF, // unknown kinds
+		store.Bookmark,              // without a queue
+		0, store.Bookmark + 1, 0xFF, // unknown kinds
 	} {
 		for _, client := range []string{"c", "", "nobody"} {
 			if err := change(s, &store.Change{Kind: kind, Client: client}); err == nil {

@@ -143,9 +143,9 @@ func TestChangesOnAFullDisk(t *testing.T) {
 		{Kind: store.Done2, Client: "c", Inflight: []store.Inflight{{PacketID: 1}}},
 		{Kind: store.Progress, Client: "c", Cursor: []store.Position{{Offset: 1}}},
 		{Kind: store.Release, Client: "c", PacketID: 1},
-		{Kind: store.Receipted, Client: "c", PacketID: 2},
+		{Kind: store.Fulfilled, Client: "c", PacketID: 2},
 		{Kind: store.Refused, Client: "c", PacketID: 3},
-		{Kind: store.Note, Cursor: []store.Position{{Queue: 7}}, Value: []byte("note")},
+		{Kind: store.Bookmark, Cursor: []store.Position{{Queue: 7}}, Value: []byte("note")},
 		{Kind: store.Checkpoint},
 		{Kind: store.Unsubscribe, Client: "c", Subscription: subscription},
 		{Kind: store.Detach, Client: "c", Expiry: 100},
@@ -153,7 +153,7 @@ func TestChangesOnAFullDisk(t *testing.T) {
 	}
 	refused := []store.Change{
 		{Kind: store.Subscribe, Client: "d", Subscription: subscription},
-		{Kind: store.Receive, Client: "d", Receipt: store.Receipt{PacketID: 1}},
+		{Kind: store.Receive, Client: "d", Intent: store.Intent{PacketID: 1}},
 	}
 	all := func(list []store.Change, want error) {
 		t.Helper()

@@ -84,10 +84,10 @@ func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token 
 }
 
 // appendQoS2 appends inner, the stored form of m, to log. It records the packet ID in the session
-// with a Receive change before the append and a Receipted change after it.
+// with a Receive change before the append and a Fulfilled change after it.
 func (s *multiQueueStore) appendQoS2(m *store.Message, log store.Store, inner *store.Message) (store.Position, error) {
-	before := store.Change{Kind: store.Receive, Client: m.Client, Receipt: store.Receipt{PacketID: m.PacketID}}
-	after := store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}
+	before := store.Change{Kind: store.Receive, Client: m.Client, Intent: store.Intent{PacketID: m.PacketID}}
+	after := store.Change{Kind: store.Fulfilled, Client: m.Client, PacketID: m.PacketID}
 	w := make(replies, 1)
 	s.Change(&before, w, 0)
 	if a := <-w; a.err != nil {
@@ -273,9 +273,9 @@ func TestConformanceOfManyQueues(t *testing.T) {
 
 // multiQueueBackend returns a backend for a multiQueueStore on the given backends. Other writers
 // also append to its logs.
-func multiQueueBackend(changelog storetest.Backend, places []storetest.Backend) storetest.Backend {
+func multiQueueBackend(sessionLog storetest.Backend, places []storetest.Backend) storetest.Backend {
 	open := func() (store.Store, error) {
-		sessions, err := changelog.Open()
+		sessions, err := sessionLog.Open()
 		s := &multiQueueStore{Store: sessions, watched: map[string]int{}}
 		for i := 0; i < len(places) && err == nil; i++ {
 			var log store.Store
@@ -290,12 +290,12 @@ func multiQueueBackend(changelog storetest.Backend, places []storetest.Backend) 
 	return storetest.Backend{
 		Open: open,
 		Crash: func() {
-			changelog.Crash()
+			sessionLog.Crash()
 			for i := range places {
 				places[i].Crash()
 			}
 		},
-		TooLarge: changelog.TooLarge,
+		TooLarge: sessionLog.TooLarge,
 		Prefix:   "case", ManyQueues: true, QoS0ViaLog: true, NoRetained: true,
 		Now: func() time.Time { return time.UnixMilli(1 << 41) }, // deliberately not the test clock
 	}

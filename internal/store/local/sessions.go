@@ -66,9 +66,9 @@ func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
 // CountSessions returns the number of persistent sessions.
 func (s *Store) CountSessions() int64 { return s.view.tally.Persistent() }
 
-// Note returns a copy of the value of the last store.Note change for q, or nil if there is none. It
-// reflects every change that completed before the call.
-func (s *Store) Note(q store.Queue) (value []byte, err error) {
-	err = s.withView(func() error { value, err = view.Note(s.view.db, q); return err })
+// Bookmark returns a copy of the value of the last store.Bookmark change for q, or nil if there is
+// none. It reflects every change that completed before the call.
+func (s *Store) Bookmark(q store.Queue) (value []byte, err error) {
+	err = s.withView(func() error { value, err = view.Bookmark(s.view.db, q); return err })
 	return value, err
 }

@@ -17,7 +17,7 @@ func (v *View) RecordsBelow(after string, offsets []int64) (recs []view.Entry, n
 // or after the given offset. An empty queue then means that they have all been deleted.
 func (v *View) SkipTo(q int, offset int64) error {
 	return v.write(q, func(t *txn) error {
-		t.qu.caughtUp, t.qu.note, t.qu.next = false, nil, offset
+		t.qu.caughtUp, t.qu.bookmark, t.qu.next = false, nil, offset
 		t.qu.gap, t.qu.found = offset, true
 		return nil
 	})

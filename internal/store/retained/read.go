@@ -23,18 +23,19 @@ const tombstoneTTL = 10 * 60 * 1000
 // maxPurge limits the number of tombstones that one Read purges.
 const maxPurge = 4096
 
-// Next returns the next offset to read from queue q, and the note that was passed to the last Read.
-func (v *View) Next(q int) (next int64, note []byte) {
+// Next returns the next offset to read from queue q, and the bookmark that was passed to the last
+// Read.
+func (v *View) Next(q int) (next int64, bookmark []byte) {
 	v.readMu.Lock()
 	defer v.readMu.Unlock()
-	return v.queues[q].next, v.queues[q].note
+	return v.queues[q].next, v.queues[q].bookmark
 }
 
 // Read applies the records of queue q. The entries must be in order and start at the offset that
-// Next returns. next is the offset that follows them, and note is opaque data that Next returns to
-// the reader. An error means that the view has failed: the entries were not applied, and no later
-// ones can be.
-func (v *View) Read(q int, entries []view.Entry, next int64, note []byte) error {
+// Next returns. next is the offset that follows them, and bookmark is opaque data that Next returns
+// to the reader. An error means that the view has failed: the entries were not applied, and no
+// later ones can be.
+func (v *View) Read(q int, entries []view.Entry, next int64, bookmark []byte) error {
 	err := v.write(q, func(t *txn) error {
 		for i := range entries {
 			if en := &entries[i]; en.Offset >= t.qu.next {
@@ -49,7 +50,7 @@ func (v *View) Read(q int, entries []view.Entry, next int64, note []byte) error 
 				return err
 			}
 		}
-		t.qu.next, t.qu.note = max(t.qu.next, next), note
+		t.qu.next, t.qu.bookmark = max(t.qu.next, next), bookmark
 		return nil
 	})
 	if err != nil {
@@ -335,7 +336,7 @@ func (t *txn) markLost(e *entry) error {
 // If the queue is empty, however, no other node was running, and the entries are still rewritten.
 func (v *View) Rebuild(q int, from int64, gap bool) error {
 	err := v.write(q, func(t *txn) error {
-		t.qu.caughtUp, t.qu.note, t.qu.next = false, nil, from
+		t.qu.caughtUp, t.qu.bookmark, t.qu.next = false, nil, from
 		if gap {
 			t.qu.gap, t.qu.found = from, false
 			return nil

@@ -18,8 +18,8 @@ func TestReleasedViewOpens(t *testing.T) {
 	})
 	check(t, err)
 	defer func() { check(t, v.Close()) }()
-	if next, note := v.Next(0); next != 5 || string(note) != `{"Offset":5,"Time":1700000005000,"Key":"k"}` {
-		t.Errorf("Next = %d with note %q", next, note)
+	if next, bookmark := v.Next(0); next != 5 || string(bookmark) != `{"Offset":5,"Time":1700000005000,"Key":"k"}` {
+		t.Errorf("Next = %d with bookmark %q", next, bookmark)
 	}
 	if got := listRetained(t, v); got != "a/b=4 b=2" {
 		t.Errorf("retained messages = %q", got)

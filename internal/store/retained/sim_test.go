@@ -211,12 +211,12 @@ func (s *sim) read(n *simNode, q, limit int) bool {
 // compare checks whether the records that a node has read still exist, as the real reader does
 // after reconnecting.
 func (s *sim) compare(n *simNode, q int) {
-	next, note := n.v.Next(q)
+	next, bookmark := n.v.Next(q)
 	n.compared[q], n.goal[q] = true, s.log[q].end()
-	if len(note) == 0 {
+	if len(bookmark) == 0 {
 		return
 	}
-	if s.log[q].isGone(next, int64(binary.BigEndian.Uint64(note))) {
+	if s.log[q].isGone(next, int64(binary.BigEndian.Uint64(bookmark))) {
 		s.rebuild(n, q, false)
 	}
 }

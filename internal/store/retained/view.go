@@ -71,9 +71,9 @@ type queue struct {
 	count, bytes int64 // number and total size of the retained messages in this queue
 	// The offset at which reading resumed after the log had trimmed unread records, or 0. An entry
 	// whose record is below this offset may have been deleted by one of the trimmed records.
-	gap   int64
-	found bool // records have been read since the gap
-	note  []byte
+	gap      int64
+	found    bool // records have been read since the gap
+	bookmark []byte
 
 	caughtUp bool // the queue has been read up to where it ended when reading started
 }
@@ -86,7 +86,7 @@ func (qu *queue) encode() []byte {
 		found = 1
 	}
 	b = binary.AppendVarint(binary.AppendVarint(b, qu.gap), found)
-	return append(b, qu.note...)
+	return append(b, qu.bookmark...)
 }
 
 func (qu *queue) decode(b []byte) error {
@@ -94,7 +94,7 @@ func (qu *queue) decode(b []byte) error {
 	qu.next, qu.count, qu.bytes, qu.gap = d.Int(), d.Int(), d.Int(), d.Int()
 	qu.found = d.Int() == 1
 	if len(d.B) > 0 {
-		qu.note = d.B
+		qu.bookmark = d.B
 	}
 	return d.Err
 }

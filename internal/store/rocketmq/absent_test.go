@@ -21,7 +21,7 @@ func TestAbsentTopicIsForgotten(t *testing.T) {
 			_, err := s.Watch("absent/#")
 			return err
 		},
-		"awaited": func(s *testStore) error { return s.consumer.AwaitEnd("absent") },
+		"awaited": func(s *testStore) error { return s.source.AwaitEnd("absent") },
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			f := testkit.StartFakeCluster(t, 1, "t")
@@ -36,7 +36,7 @@ func TestAbsentTopicIsForgotten(t *testing.T) {
 			f.Topics["absent"] = 1
 			f.Mu.Unlock()
 			time.Sleep(consume.Linger)
-			if slices.Contains(reader.consumer.Subscribed(), "absent") || reader.cluster.KnownTopic("absent") != nil {
+			if slices.Contains(reader.source.Subscribed(), "absent") || reader.cluster.KnownTopic("absent") != nil {
 				t.Fatal("the node was still waiting for the topic")
 			}
 			writer.publish("absent/a", "x", nil, 0)

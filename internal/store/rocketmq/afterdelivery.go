@@ -61,7 +61,7 @@ func (s *Store) serveBarriers(topic string) {
 		if topic == s.opts.Prefix.Retained() {
 			err = s.AwaitRetained()
 		} else {
-			err = s.consumer.AwaitEnd(topic)
+			err = s.source.AwaitEnd(topic)
 		}
 		for _, b := range round {
 			if s.barriers.pass(b, err) {

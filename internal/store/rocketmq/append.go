@@ -69,7 +69,7 @@ func (s *Store) noteAppended(m *store.Message) {
 }
 
 // Consumes reports whether this node consumes a RocketMQ topic.
-func (s *Store) Consumes(topic string) bool { return s.consumer.IsTailing(topic) }
+func (s *Store) Consumes(topic string) bool { return s.source.IsTailing(topic) }
 
 // ReadDelays lists the queues in which live delivery is failing or behind.
-func (s *Store) ReadDelays() []store.ReadDelay { return s.consumer.ReadDelays() }
+func (s *Store) ReadDelays() []store.ReadDelay { return s.source.ReadDelays() }

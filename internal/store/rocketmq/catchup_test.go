@@ -148,7 +148,7 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	followersAfterLinger := func() int {
 		for range 2 {
 			now = now.Add(time.Hour)
-			s.consumer.LeaveIdle(now)
+			s.source.LeaveIdle(now)
 		}
 		return s.countTailedQueues()
 	}

@@ -3,7 +3,7 @@ package rocketmq
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Clients lists the clients of all nodes; see store.Directory.
@@ -18,7 +18,7 @@ func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 }
 
 // Nodes returns the other nodes that this node believes to be alive.
-func (s *Store) Nodes() []changelog.Node { return s.SessionLog().Nodes() }
+func (s *Store) Nodes() []sessionlog.Node { return s.SessionLog().Nodes() }
 
 // BrokerState is the state of a RocketMQ broker as seen by this node.
 type BrokerState struct {

@@ -7,7 +7,7 @@
 // matching messages.
 //
 // Sessions are stored in the session log, a system topic that every node reads (see packages
-// sessions and changelog), so a session can resume on any node.
+// sessions and sessionlog), so a session can resume on any node.
 //
 // The work is done by the subpackages, which ARCHITECTURE.md lists. This package wires them
 // together, and opens and closes them in the right order.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
@@ -26,7 +26,7 @@ func TestSlaveIsBehind(t *testing.T) {
 		}
 		q := s.logs.LogOf(route.Queues()[0])
 		// The queue is empty, so this is beyond its end.
-		read := &queuelog.Checkpoint{Offset: 10, Time: time.Now().UnixMilli()}
+		read := &logical.Checkpoint{Offset: 10, Time: time.Now().UnixMilli()}
 		for _, c := range []struct {
 			what, brokers string
 			truncated     bool

@@ -183,7 +183,7 @@ func TestRejectionByWritableQueueFailsThePublish(t *testing.T) {
 	})
 }
 
-func TestQoS2MovesWithItsReceipt(t *testing.T) {
+func TestQoS2MovesWithItsIntent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 2, "t")
 		s := startStore(t, f, Options{QueueFailover: time.Second})
@@ -203,10 +203,10 @@ func TestQoS2MovesWithItsReceipt(t *testing.T) {
 		for _, c := range f.System.SyncChanges(t, s, "c") {
 			switch c.Kind {
 			case store.Receive:
-				at[c.Receipt.PacketID] = c.Receipt.At.Queue
-			case store.Receipted:
+				at[c.Intent.PacketID] = c.Intent.At.Queue
+			case store.Fulfilled:
 				if at[c.PacketID] != list[0].At.Queue {
-					t.Errorf("message %d was stored in queue %x, but its receipt says %x", c.PacketID, list[0].At.Queue, at[c.PacketID])
+					t.Errorf("message %d was stored in queue %x, but its intent says %x", c.PacketID, list[0].At.Queue, at[c.PacketID])
 				}
 			}
 		}

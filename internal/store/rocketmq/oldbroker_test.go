@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -100,7 +100,7 @@ func TestOldBroker(t *testing.T) {
 	checkSearchByTime(t, s, s.logs.LogOf(s.cluster.KnownTopic("f").Queues()[0]))
 }
 
-func checkSearchByTime(t *testing.T, s *Store, q *queuelog.Log) {
+func checkSearchByTime(t *testing.T, s *Store, q *logical.Log) {
 	t.Helper()
 	const before, batch = 3, 100
 	send := func(n int) {
@@ -118,7 +118,7 @@ func checkSearchByTime(t *testing.T, s *Store, q *queuelog.Log) {
 	for range before {
 		send(1)
 	}
-	var last queuelog.Checkpoint
+	var last logical.Checkpoint
 	testutil.Eventually(t, "the clock has advanced past the last store time", func() bool {
 		var err error
 		last, err = s.logs.CheckpointAt(t.Context(), q, before)

@@ -17,17 +17,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Open opens the store and starts tailing the static first-level topics. It waits until RocketMQ is
@@ -51,7 +51,7 @@ func Open(o Options) (*Store, error) {
 		s.stop()
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
-	s.retirer.Start(retire.Views{SystemLogs: s.nodeLogs, Sessions: s.SessionLog(), Retained: s.Messages})
+	s.retirer.Start(retire.Views{SystemLogs: s.systemLogs, Sessions: s.SessionLog(), Retained: s.Messages})
 	o.Problems.AddSource(health.RocketMQ, s.outages)
 	o.Problems.AddSource(health.RocketMQ, s.retirer.Problems)
 	s.cluster.WarnAboutProxy()
@@ -59,7 +59,7 @@ func Open(o Options) (*Store, error) {
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
 	s.cluster.Tasks.Go(s.cluster.WatchStranded)
 	s.cluster.Tasks.Go(s.runMaintenance)
-	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
+	s.cluster.Tasks.Go(s.source.ResumeIndexing)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
 	if s.bans != nil {
 		s.bans.StartRenewing()
@@ -83,9 +83,9 @@ func (s *Store) build() {
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		RegistryTopic: o.Prefix.Registry(), Group: o.Group,
 		QueuesOf:         func(topic string) int32 { return cmp.Or(s.registry.QueuesOfSuccessor(topic), o.queuesOf(topic)) },
-		RouteChanged:     func(topic string) { s.consumer.RouteChanged(topic) },
+		RouteChanged:     func(topic string) { s.source.RouteChanged(topic) },
 		ClientTopics:     func() []string { return s.registry.PublishedTopics() },
-		MessageTopics:    func() []string { return append(s.registry.TopicsOf("#"), s.consumer.Subscribed()...) },
+		MessageTopics:    func() []string { return append(s.registry.TopicsOf("#"), s.source.Subscribed()...) },
 		RegisteredTopics: func() []string { return s.registry.TopicsOf("#") },
 		WriteProbe:       func(ctx context.Context, q *cluster.Queue) error { return s.registry.WriteProbe(ctx, q) },
 		NamesReserved:    func(names map[string]struct{}) { s.registry.DisownTopics(names) },
@@ -96,16 +96,16 @@ func (s *Store) build() {
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics,
 		QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers, PercentFirstTopics: o.PercentFirstTopics,
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
-		Changed:    func(first string) { s.consumer.RouteChanged(first) },
-		Subscribed: func() []string { return s.consumer.Subscribed() },
+		Changed:    func(first string) { s.source.RouteChanged(first) },
+		Subscribed: func() []string { return s.source.Subscribed() },
 		BusyQueue:  func(b *cluster.Broker) *cluster.Queue { return s.BusyQueue(b) },
 	})
-	s.logs = queuelog.New(queuelog.Options{
+	s.logs = logical.New(logical.Options{
 		Cluster: s.cluster, Registry: s.registry, Stats: &s.stats.logStats, QueueFailover: o.QueueFailover,
 		CacheBytes: o.Memory.Pulls, Pressure: o.Pressure,
-		LoadNote:  func(q store.Queue) ([]byte, error) { return s.LoadNote(q) },
-		SaveNote:  func(q store.Queue, note []byte) { s.SaveNote(q, note) },
-		Truncated: func(q *cluster.Queue, at int64) { s.producer.NoteTruncation(q, at) },
+		LoadBookmark: func(q store.Queue) ([]byte, error) { return s.LoadBookmark(q) },
+		SaveBookmark: func(q store.Queue, bookmark []byte) { s.SaveBookmark(q, bookmark) },
+		Truncated:    func(q *cluster.Queue, at int64) { s.producer.NoteTruncation(q, at) },
 	})
 	s.producer = produce.New(produce.Options{
 		Cluster: s.cluster, Logs: s.logs, Stats: &s.stats.produceStats, IDs: s.ids, Node: s.node, Clock: o.Clock, Monotonic: o.Monotonic,
@@ -115,20 +115,20 @@ func (s *Store) build() {
 		},
 		SelectQueue: s.registry.SelectQueue, Pulse: func() *pulse.Pulse { return s.Pulse() }, TagRules: o.TagRules, Apsara: o.Apsara,
 	})
-	s.consumer = consume.New(consume.Options{
+	s.source = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
 		NotifiedUpTo:    s.producer.NotifiedUpTo,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription, IndexMemoryBytes: o.Memory.Index, Pressure: o.Pressure,
 	})
 	s.java = java.New(java.Options{
-		Settings: o.Java, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Consumer: s.consumer, Stats: &s.stats.javaStats,
+		Settings: o.Java, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Source: s.source, Stats: &s.stats.javaStats,
 		DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics, RouteInterval: o.RouteInterval, Watch: s.Watch, Unwatch: s.Unwatch,
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,
 		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic, RequireSendOK: o.RequireSendOK,
-		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
+		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newSystemLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
 		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade, ViewBytes: o.Memory.SessionView, MaxPendingBytes: o.Memory.PendingChanges,
 	})
 }
@@ -166,7 +166,7 @@ func (s *Store) awaitRocketMQ(ctx context.Context) error {
 			return nil
 		}
 		// Retrying cannot fix a configuration error.
-		if ctx.Err() != nil || errors.Is(err, changelog.ErrUpgrade) ||
+		if ctx.Err() != nil || errors.Is(err, sessionlog.ErrUpgrade) ||
 			(errors.Is(err, store.ErrTopic) && !errors.Is(err, cluster.ErrRefused) && !cluster.IsForbidden(err)) {
 			return errors.Join(err, ctx.Err())
 		}
@@ -205,8 +205,8 @@ func (s *Store) tryOpen(ctx context.Context) error {
 			return err
 		}
 	}
-	if !s.consumer.HasIndex() && s.opts.MaxIndexBytes > 0 {
-		s.consumer.OpenIndex(filepath.Join(s.opts.Dir, "index"))
+	if !s.source.HasIndex() && s.opts.MaxIndexBytes > 0 {
+		s.source.OpenIndex(filepath.Join(s.opts.Dir, "index"))
 	}
 	s.registry.CreateStaticTopics(ctx)
 	for _, first := range s.opts.StaticFirstTopics {
@@ -223,7 +223,7 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	return retain.Open(ctx, retain.Options{
 		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer,
 		Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
-		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover,
+		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newSystemLog, QueueFailover: o.QueueFailover,
 		MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2, ViewBytes: o.Memory.RetainedView,
 		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SessionLog().Chosen,
 	})
@@ -243,10 +243,10 @@ func (s *Store) runMaintenance() {
 	for {
 		select {
 		case <-t.C:
-			s.consumer.Tidy()
+			s.source.Tidy()
 			logDrained()
 		case <-trim.C:
-			s.consumer.TrimIndex()
+			s.source.TrimIndex()
 		case <-s.ctx.Done():
 			return
 		}
@@ -280,11 +280,11 @@ func (s *Store) CloseWithin(timeout time.Duration) error {
 
 // stop ends the store's problems, stops all goroutines and closes the index.
 func (s *Store) stop() {
-	s.consumer.StopTailing()
+	s.source.StopTailing()
 	s.opts.Problems.Close()
 	s.cancel()
 	s.cluster.Tasks.Wait()
-	s.consumer.CloseIndex()
+	s.source.CloseIndex()
 }
 
 // Java returns the component that handles coexistence with Java proxies and the migration of their
@@ -295,7 +295,7 @@ func (s *Store) Java() *java.Proxies { return s.java }
 func (s *Store) Stats() *Stats { return &s.stats }
 
 // IndexBytes returns the size of the topic index on disk.
-func (s *Store) IndexBytes() int64 { return s.consumer.IndexBytes() }
+func (s *Store) IndexBytes() int64 { return s.source.IndexBytes() }
 
-// ChangelogStats returns the live counters of the session log.
-func (s *Store) ChangelogStats() *changelog.Stats { return s.SessionLog().Stats() }
+// SessionLogStats returns the live counters of the session log.
+func (s *Store) SessionLogStats() *sessionlog.Stats { return s.SessionLog().Stats() }

@@ -10,12 +10,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Options configures a Store. Client, Dir and Logger are required. For the other fields, the zero
@@ -36,10 +36,10 @@ type Options struct {
 	// SessionExpiry is the maximum session expiry interval. It is used only to log a warning if it
 	// exceeds the brokers' retention. A negative value means no limit.
 	SessionExpiry time.Duration
-	Timers        changelog.Timers // timing of failure detection and session handoff
+	Timers        sessionlog.Timers // timing of failure detection and session handoff
 	// Called before Append blocks; see server.Server.BeforeWait [none].
 	BeforeWait      func()
-	FinalizeUpgrade bool           // see changelog.Options.Finalize
+	FinalizeUpgrade bool           // see sessionlog.Options.Finalize
 	Retained        *retain.Limits // limits on retained messages [retained messages are disabled]
 
 	Context context.Context // Context limits how long Open waits for RocketMQ [no limit].

@@ -39,7 +39,7 @@ func TestP2PTopics(t *testing.T) {
 
 // watched returns the watched first-level topics in sorted order.
 func (s *Store) watched() []string {
-	all := s.consumer.Subscribed()
+	all := s.source.Subscribed()
 	slices.Sort(all)
 	return all
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -26,7 +26,7 @@ func openBehind(t *testing.T, p *testkit.FakeProxy) *Store {
 	return s
 }
 
-func firstLogOf(t *testing.T, s *Store, topic string) *queuelog.Log {
+func firstLogOf(t *testing.T, s *Store, topic string) *logical.Log {
 	t.Helper()
 	route, err := s.cluster.FetchTopic(t.Context(), topic)
 	testutil.Must(t, err)
@@ -154,7 +154,7 @@ func TestLateProxyGetsNoNodeFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 1, "MQTT_DEFAULT")
 		early, late := f.StartProxy(t), f.StartProxy(t)
-		fences := &openBehind(t, early).ChangelogStats().Fences
+		fences := &openBehind(t, early).SessionLogStats().Fences
 		openBehind(t, late)
 		for _, c := range []struct {
 			outage, skew time.Duration

@@ -13,24 +13,24 @@ func (s *Store) Start(e store.Events) {
 	s.retirer.SetEvents(e)
 	s.SetRetainedLate(e.RetainedLate)
 	if e.Records != nil {
-		s.consumer.SetSink(e.Records)
+		s.source.SetSink(e.Records)
 	}
 }
 
 // Next returns the offset just after the last message of q that was passed to the sink; see
 // store.Store.
-func (s *Store) Next(q store.Queue) int64 { return s.consumer.Next(q) }
+func (s *Store) Next(q store.Queue) int64 { return s.source.Next(q) }
 
 // Queues returns the queues that may contain messages matching filter; see store.Store.
-func (s *Store) Queues(filter string) []store.Queue { return s.consumer.Queues(filter) }
+func (s *Store) Queues(filter string) []store.Queue { return s.source.Queues(filter) }
 
 // Spread returns the queues that have to be read together with q; see store.Store.
-func (s *Store) Spread(q store.Queue) []store.Queue { return s.consumer.Spread(q) }
+func (s *Store) Spread(q store.Queue) []store.Queue { return s.source.Spread(q) }
 
 // At returns the offset of the first message in q that was stored at or after the given time; see
 // store.Store.
 func (s *Store) At(q store.Queue, ms int64) (int64, error) {
-	at, err := s.consumer.At(q, ms)
+	at, err := s.source.At(q, ms)
 	if s.cluster.IsGone(q, err) {
 		return s.Next(q), nil
 	}
@@ -39,7 +39,7 @@ func (s *Store) At(q store.Queue, ms int64) (int64, error) {
 
 // Watch starts tailing the topics that may contain messages matching filter; see store.Store.
 func (s *Store) Watch(filter string) ([]store.Position, error) {
-	v, err := s.consumer.Watch(filter)
+	v, err := s.source.Watch(filter)
 	if err == nil && filter != store.P2P {
 		s.NoteWatched(v)
 	}
@@ -47,7 +47,7 @@ func (s *Store) Watch(filter string) ([]store.Position, error) {
 }
 
 // Unwatch undoes one call to Watch.
-func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
+func (s *Store) Unwatch(filter string) { s.source.Unwatch(filter) }
 
 // Read returns the records that match the query q, starting at the given position; see store.Store.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
@@ -55,7 +55,7 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 	if retired != nil && retired.HasLeft() { // It held no pending message, so nothing is missed.
 		return nil, max(from.Offset, s.Next(from.Queue)), 0, nil
 	}
-	recs, next, missed, err = s.consumer.Read(from, q, maxBytes)
+	recs, next, missed, err = s.source.Read(from, q, maxBytes)
 	if !s.cluster.IsGone(from.Queue, err) {
 		return recs, next, missed, err
 	}
@@ -69,7 +69,7 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 // Get returns the record at the given position; see store.Store. A retained message remains
 // available after the brokers have deleted it.
 func (s *Store) Get(at store.Position) (rec store.Record, err error) {
-	rec, err = s.consumer.Get(at)
+	rec, err = s.source.Get(at)
 	if err != nil {
 		if kept, found := s.GetRetained(at); found {
 			return kept, nil

@@ -15,9 +15,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -123,11 +123,11 @@ func leaveUnfinished(t *testing.T, s *testStore, at store.Position) {
 	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: &store.Will{ID: 7, Topic: "t/a"}})
 	testutil.Must(t, err)
 	a, now := testkit.NewResults(t), time.Now().UnixMilli()
-	receipt := store.Receipt{PacketID: 1, Key: "K", Sum: xxhash.Sum64String("t/a\x00x"), At: at, Since: now}
-	s.Change(&store.Change{Kind: store.Receive, Client: "c", Receipt: receipt}, a, 1)
+	intent := store.Intent{PacketID: 1, Key: "K", Sum: xxhash.Sum64String("t/a\x00x"), At: at, Since: now}
+	s.Change(&store.Change{Kind: store.Receive, Client: "c", Intent: intent}, a, 1)
 	s.Change(&store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: store.Immediately}, a, 2)
 	a.WaitAppended(2)
-	s.SessionLog().ClaimWill("c", 7, changelog.Claim{}, changelog.Claim{At: at, Since: now}, a)
+	s.SessionLog().ClaimWill("c", 7, sessionlog.Claim{}, sessionlog.Claim{At: at, Since: now}, a)
 	a.WaitAppended(3)
 }
 

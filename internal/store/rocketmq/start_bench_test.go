@@ -100,7 +100,7 @@ func writeHeartbeats(b *testing.B, s *openedStore, heartbeats int) {
 	for range cap(room) {
 		room <- struct{}{}
 	}
-	testutil.Eventually(b, "all heartbeats are read", func() bool { return s.ChangelogStats().Read.Load() >= int64(heartbeats) })
+	testutil.Eventually(b, "all heartbeats are read", func() bool { return s.SessionLogStats().Read.Load() >= int64(heartbeats) })
 }
 
 // startNode repeatedly opens and closes a store.
@@ -113,7 +113,7 @@ func startNode(b *testing.B, p *fixture, sessions int) {
 			b.Fatal(err)
 		}
 		b.ReportMetric(time.Since(began).Seconds(), "s")
-		b.ReportMetric(float64(s.ChangelogStats().Read.Load()), "records")
+		b.ReportMetric(float64(s.SessionLogStats().Read.Load()), "records")
 		if n := s.CountSessions(); n != int64(sessions) {
 			b.Errorf("%d sessions, want %d", n, sessions)
 		}

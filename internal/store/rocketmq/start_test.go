@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -47,7 +47,7 @@ func beginSession(t *testing.T, s *testStore) {
 }
 
 // queue returns the queue that an MQTT topic's messages go to.
-func (s *testStore) queue(t testing.TB, topic string) *queuelog.Log {
+func (s *testStore) queue(t testing.TB, topic string) *logical.Log {
 	t.Helper()
 	q, err := s.registry.SelectQueue(topic)
 	if err != nil {

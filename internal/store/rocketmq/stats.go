@@ -4,8 +4,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
@@ -27,7 +27,7 @@ type Stats struct {
 type (
 	clusterStats  = cluster.Stats
 	registryStats = registry.Stats
-	logStats      = queuelog.Stats
+	logStats      = logical.Stats
 	produceStats  = produce.Stats
 	consumeStats  = consume.Stats
 	javaStats     = java.Stats

@@ -11,14 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
 )
 
@@ -33,17 +33,17 @@ type Store struct {
 
 	cluster *cluster.Cluster // brokers, topics and queues
 	// Maps first-level topics to RocketMQ topics, and holds the notes that nodes share.
-	registry *registry.Registry
-	producer *produce.Producer    // sends messages
-	consumer *consume.Consumer    // reads messages
-	java     *java.Proxies        // coexistence with Java proxies
-	logs     *queuelog.Logs       // reads queues and maps their offsets
-	nodeLogs []*nodelog.Log       // the system logs; constant once the store is open
-	retirer  *retire.Retirer      // takes brokers out of service
-	bans     *notes.Keeper        // nil without Options.Bans
-	users    *userlist.Replicator // nil without Options.Users
-	losses   losses               // data losses that have been logged
-	barriers barriers             // the callers of AfterDelivery
+	registry   *registry.Registry
+	producer   *produce.Producer    // sends messages
+	source     *consume.Source      // reads messages
+	java       *java.Proxies        // coexistence with Java proxies
+	logs       *logical.Logs        // reads queues and maps their offsets
+	systemLogs []*systemlog.Log     // the system logs; constant once the store is open
+	retirer    *retire.Retirer      // takes brokers out of service
+	bans       *notes.Keeper        // nil without Options.Bans
+	users      *userlist.Replicator // nil without Options.Users
+	losses     losses               // data losses that have been logged
+	barriers   barriers             // the callers of AfterDelivery
 
 	unconsumed func(*store.Message) // see ObserveUnconsumed; may be nil
 

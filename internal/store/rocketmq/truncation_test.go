@@ -48,8 +48,8 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 				}
 				if c == "stopped tailing" {
 					s.Unwatch("t/#")
-					s.consumer.LeaveIdle(time.Now())
-					s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
+					s.source.LeaveIdle(time.Now())
+					s.source.LeaveIdle(time.Now().Add(2 * consume.Linger))
 				}
 
 				b.Server.Stop()
@@ -98,8 +98,8 @@ func TestPositionAfterTruncation(t *testing.T) {
 		b.TruncateQueue(0, "old", 20, time.Now().Add(-time.Minute).UnixMilli())
 		testutil.Eventually(t, "the old messages are delivered", func() bool { return h.count("old") == 20 })
 		s.Unwatch("t/#")
-		s.consumer.LeaveIdle(time.Now())
-		s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
+		s.source.LeaveIdle(time.Now())
+		s.source.LeaveIdle(time.Now().Add(2 * consume.Linger))
 
 		b.Server.Stop()
 		b.TruncateQueue(5, "", 0, 0)

@@ -63,8 +63,8 @@ func TestWatchAgain(t *testing.T) {
 		publish(fmt.Sprint("watched ", round))
 		testutil.Eventually(t, "the messages of this round arrive", func() bool { return a.count("watched") >= (round+1)*each })
 		s.Unwatch("again/+")
-		s.consumer.LeaveIdle(time.Now())
-		s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
+		s.source.LeaveIdle(time.Now())
+		s.source.LeaveIdle(time.Now().Add(2 * consume.Linger))
 		if n := s.countTailedQueues(); n != 0 {
 			t.Fatalf("%d queues are still being tailed", n)
 		}
@@ -138,8 +138,8 @@ func TestWatchRightAfterTopicCreation(t *testing.T) {
 }
 
 func (s *openedStore) countTailedQueues() (n int) {
-	for _, name := range s.consumer.Subscribed() {
-		n += len(s.consumer.Queues(name + "/#"))
+	for _, name := range s.source.Subscribed() {
+		n += len(s.source.Queues(name + "/#"))
 	}
 	return n
 }

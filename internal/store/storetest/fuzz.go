@@ -26,7 +26,7 @@ func CheckAllocs(t *testing.T, n, factor int, f func()) {
 func Changes() []store.Change {
 	at := []store.Position{{Queue: 1<<64 - 1, Offset: 1 << 40}, {Offset: -1}}
 	var out []store.Change
-	for kind := store.Connect; kind <= store.Note; kind++ {
+	for kind := store.Connect; kind <= store.Bookmark; kind++ {
 		out = append(out, store.Change{
 			Kind: kind, Client: "c", Principal: "p", Clean: true, Expiry: 100, ExpiresAt: 1, Follows: true,
 			Subscription: store.Subscription{
@@ -42,8 +42,8 @@ func Changes() []store.Change {
 				Topic: "w", Payload: []byte("x"), QoS: 2, Retain: true, Delay: 3, HasExpiry: true, Expiry: 4, Forward: []byte{1},
 			},
 			WillAt: 7, Stops: true,
-			Receipt: store.Receipt{PacketID: 65535, Key: "key", Sum: 1 << 63, At: at[0], Since: 1 << 41},
-			Value:   []byte("value"),
+			Intent: store.Intent{PacketID: 65535, Key: "key", Sum: 1 << 63, At: at[0], Since: 1 << 41},
+			Value:  []byte("value"),
 		})
 	}
 	return slices.Concat(out[:1], out[3:], out[1:3]) // move Detach and Remove to the end

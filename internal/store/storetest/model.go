@@ -18,7 +18,7 @@ type Model struct {
 	opened        []store.Position        // end of the log at the last open, or nil if unknown
 	step          int                     // number of changes so far
 	retained      map[string]string       // payload by topic
-	notes         map[store.Queue]string
+	bookmarks     map[store.Queue]string
 	detachedWills []modelWill // wills that are due and have left their sessions
 }
 
@@ -53,7 +53,7 @@ type modelCheckpoint struct {
 func NewModel() *Model {
 	return &Model{
 		sessions: map[string]*modelSession{}, groups: map[string]*modelGroup{}, checkpoints: map[int]modelCheckpoint{},
-		retained: map[string]string{}, notes: map[store.Queue]string{},
+		retained: map[string]string{}, bookmarks: map[store.Queue]string{},
 	}
 }
 
@@ -62,7 +62,7 @@ func (m *Model) Clone() *Model {
 	c := *m
 	c.detachedWills = slices.Clone(m.detachedWills)
 	c.sessions, c.groups = map[string]*modelSession{}, map[string]*modelGroup{}
-	c.checkpoints, c.retained, c.notes = maps.Clone(m.checkpoints), maps.Clone(m.retained), maps.Clone(m.notes)
+	c.checkpoints, c.retained, c.bookmarks = maps.Clone(m.checkpoints), maps.Clone(m.retained), maps.Clone(m.bookmarks)
 	for id, s := range m.sessions {
 		n := *s
 		n.Subscriptions, n.Received, n.Pending = slices.Clone(s.Subscriptions), slices.Clone(s.Received), slices.Clone(s.Pending)
@@ -152,8 +152,8 @@ func (m *Model) Apply(c *store.Change, now int64) {
 	case store.GroupProgress:
 		m.groupProgress(c)
 		return
-	case store.Note:
-		m.note(c.Cursor[0].Queue, c.Value)
+	case store.Bookmark:
+		m.bookmark(c.Cursor[0].Queue, c.Value)
 		return
 	}
 	s := m.sessions[c.Client]
@@ -182,7 +182,7 @@ func (m *Model) Apply(c *store.Change, now int64) {
 		s.Subscriptions = slices.DeleteFunc(s.Subscriptions, func(o store.Subscription) bool { return o.Filter == c.Subscription.Filter })
 	case store.WillDone:
 		s.Will, s.willDue = nil, 0
-	case store.Release, store.Receive, store.Receipted, store.Refused:
+	case store.Release, store.Receive, store.Fulfilled, store.Refused:
 		m.incoming(s, c)
 	default:
 		m.outgoingQoS2(s, c)
@@ -190,31 +190,31 @@ func (m *Model) Apply(c *store.Change, now int64) {
 }
 
 // incoming applies a change that concerns an incoming QoS 2 message. Pending and Received are
-// independent, except that Receipted moves an ID from one to the other and Release removes it from
+// independent, except that Fulfilled moves an ID from one to the other and Release removes it from
 // both.
 func (m *Model) incoming(s *modelSession, c *store.Change) {
 	id := c.PacketID
 	if c.Kind == store.Receive {
-		id = c.Receipt.PacketID
+		id = c.Intent.PacketID
 	}
 	was := len(s.Pending)
-	s.Pending = slices.DeleteFunc(s.Pending, func(r store.Receipt) bool { return r.PacketID == id })
+	s.Pending = slices.DeleteFunc(s.Pending, func(r store.Intent) bool { return r.PacketID == id })
 	switch {
 	case c.Kind == store.Receive:
-		s.Pending = append(s.Pending, c.Receipt)
-	case c.Kind == store.Receipted && len(s.Pending) < was:
+		s.Pending = append(s.Pending, c.Intent)
+	case c.Kind == store.Fulfilled && len(s.Pending) < was:
 		m.Received(s.Client, id)
 	case c.Kind == store.Release:
 		s.Received = slices.DeleteFunc(s.Received, func(o uint16) bool { return o == id })
 	}
 }
 
-func (m *Model) note(q store.Queue, value []byte) {
+func (m *Model) bookmark(q store.Queue, value []byte) {
 	if len(value) == 0 {
-		delete(m.notes, q)
+		delete(m.bookmarks, q)
 		return
 	}
-	m.notes[q] = string(value)
+	m.bookmarks[q] = string(value)
 }
 
 func (s *modelSession) setProgress(c *store.Change, follows bool, step int) {
@@ -403,8 +403,8 @@ func (m *Model) Expired(now int64) []string {
 // RetainedTopics lists the topics that have a retained message, sorted.
 func (m *Model) RetainedTopics() []string { return slices.Sorted(maps.Keys(m.retained)) }
 
-// Notes lists the queues that have a note, sorted.
-func (m *Model) Notes() []store.Queue { return slices.Sorted(maps.Keys(m.notes)) }
+// Bookmarks lists the queues that have a bookmark, sorted.
+func (m *Model) Bookmarks() []store.Queue { return slices.Sorted(maps.Keys(m.bookmarks)) }
 
 // PendingWills returns a sorted list of the clients whose wills are due by the given time.
 func (m *Model) PendingWills(now int64) []string {

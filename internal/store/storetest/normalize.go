@@ -24,7 +24,7 @@ func Normalize(s *store.Session) *store.Session {
 	}
 	n.Cursor, n.Sent2 = sorted(s.Cursor, comparePositions), sorted(s.Sent2, comparePositions)
 	n.Received = sorted(s.Received, cmp.Compare[uint16])
-	n.Pending = sorted(s.Pending, func(a, b store.Receipt) int { return cmp.Compare(a.PacketID, b.PacketID) })
+	n.Pending = sorted(s.Pending, func(a, b store.Intent) int { return cmp.Compare(a.PacketID, b.PacketID) })
 	n.SentUpTo = sorted(s.SentUpTo, comparePositions)
 	n.Inflight = sorted(s.Inflight, nil)
 	return &n

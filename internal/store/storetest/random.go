@@ -18,9 +18,9 @@ type Script struct {
 	Rng        *rand.Rand
 	Now        func() time.Time
 	NoRetained bool // generate no retained messages
-	// Changelog enables the kinds of changes that are used by stores that keep messages separate
+	// SessionLog enables the kinds of changes that are used by stores that keep messages separate
 	// from the session log.
-	Changelog bool
+	SessionLog bool
 	// Shared omits checkpoints and detached wills, because the model does not implement the rules
 	// that a shared store has for them. See Backend.Shared.
 	Shared bool
@@ -54,8 +54,8 @@ func (s *Script) Next() Step {
 		return Step{Message: m}
 	}
 	last := store.WillDone
-	if s.Changelog {
-		last = store.Note
+	if s.SessionLog {
+		last = store.Bookmark
 	}
 	c := &store.Change{Kind: store.ChangeKind(1 + s.Rng.IntN(int(last))), Client: client}
 	if c.Kind == store.Checkpoint && s.Shared {
@@ -93,7 +93,7 @@ func (s *Script) fill(c *store.Change) {
 		c.Subscription = store.Subscription{
 			Filter: s.filter(), QoS: byte(s.Rng.IntN(3)), ID: s.Rng.Uint32N(5), Start: s.start(), Since: s.Rng.Int64N(3),
 		}
-	case store.Release, store.Receipted, store.Refused:
+	case store.Release, store.Fulfilled, store.Refused:
 		c.PacketID = s.id()
 	case store.Send2, store.Pubrec, store.Done2:
 		c.Inflight = s.list(2)[:1]
@@ -105,10 +105,10 @@ func (s *Script) fill(c *store.Change) {
 	case store.Checkpoint:
 		c.Client, c.Cursor = "", s.positions()
 	case store.Receive:
-		c.Receipt = store.Receipt{
+		c.Intent = store.Intent{
 			PacketID: s.id(), Key: fmt.Sprint(s.Rng.IntN(100)), Sum: s.Rng.Uint64(), At: s.position(), Since: s.Now().UnixMilli(),
 		}
-	case store.Note:
+	case store.Bookmark:
 		c.Client, c.Cursor, c.Value = "", []store.Position{s.position()}, make([]byte, s.Rng.IntN(3))
 	}
 }
@@ -197,7 +197,7 @@ func (f *fixture) compare(m *Model) error {
 	if f.backend.Shared {
 		s = undated{s}
 	}
-	if err := compareChangelog(s, m, f.clock.Now()); err != nil || f.backend.NoRetained {
+	if err := compareSessionLog(s, m, f.clock.Now()); err != nil || f.backend.NoRetained {
 		return err
 	}
 	return compareRetained(f.store, m)
@@ -218,20 +218,20 @@ func (u undated) Load(client string) (*store.Session, error) {
 // Compare returns an error that describes how the store differs from the model at the given time,
 // or nil if they match.
 func Compare(s store.Store, m *Model, now time.Time) error {
-	if err := compareChangelog(s, m, now); err != nil {
+	if err := compareSessionLog(s, m, now); err != nil {
 		return err
 	}
 	return compareRetained(s, m)
 }
 
-func compareChangelog(s store.Store, m *Model, now time.Time) error {
+func compareSessionLog(s store.Store, m *Model, now time.Time) error {
 	for i := range 6 {
 		if err := compareSession(s, m, fmt.Sprint("client-", i)); err != nil {
 			return err
 		}
 	}
 	for _, q := range []store.Queue{0, farQueue} {
-		if err := checkNote(s, q, m.notes[q]); err != nil {
+		if err := checkBookmark(s, q, m.bookmarks[q]); err != nil {
 			return err
 		}
 	}
@@ -343,10 +343,10 @@ func (m *Model) Do(s Step, now time.Time) (appended bool) {
 }
 
 func testRandom(f *fixture) {
-	_, changelog := f.raw.(noteStore)
+	_, isSessionLog := f.raw.(bookmarkStore)
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		script := Script{Rng: rng, Now: f.clock.Now, NoRetained: f.backend.NoRetained, Changelog: changelog, Shared: f.backend.Shared}
+		script := Script{Rng: rng, Now: f.clock.Now, NoRetained: f.backend.NoRetained, SessionLog: isSessionLog, Shared: f.backend.Shared}
 		m := NewModel()
 		m.Open(f.opened(), f.millis())
 		for i := range 400 {
@@ -396,8 +396,8 @@ func (f *fixture) removeAll(m *Model) {
 	for _, w := range m.detachedWills {
 		f.append(store.Message{Client: w.client, Will: true, WillID: w.id, Withdrawn: true})
 	}
-	for _, q := range m.Notes() {
-		f.change(store.Change{Kind: store.Note, Cursor: []store.Position{{Queue: q}}})
+	for _, q := range m.Bookmarks() {
+		f.change(store.Change{Kind: store.Bookmark, Cursor: []store.Position{{Queue: q}}})
 	}
 	if f.backend.NoRetained {
 		return

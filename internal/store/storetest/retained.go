@@ -270,7 +270,7 @@ func testWills(f *fixture) {
 // its session, and that a discarded will is not published.
 func testDetachedWills(f *fixture) {
 	if f.backend.Shared {
-		// Package changelog defines the rules for a shared store and tests them in a simulation.
+		// Package sessionlog defines the rules for a shared store and tests them in a simulation.
 		return
 	}
 	connect := func(id uint64, qos byte, at int64) {

@@ -158,12 +158,12 @@ func (f *fixture) opened() []store.Position {
 func testMissingSession(f *fixture) {
 	for _, kind := range []store.ChangeKind{
 		store.Detach, store.Remove, store.Subscribe, store.Unsubscribe, store.Release, store.Send2, store.Pubrec,
-		store.Done2, store.Progress, store.GroupProgress, store.Receive, store.Receipted, store.Refused,
+		store.Done2, store.Progress, store.GroupProgress, store.Receive, store.Fulfilled, store.Refused,
 	} {
 		f.change(store.Change{
 			Kind: kind, Client: "nobody", Expiry: 1, ExpiresAt: 1, Cursor: atAll(3), PacketID: 1,
 			Subscription: store.Subscription{Filter: "$share/g/a"}, Inflight: []store.Inflight{inflight(1, 2, 2)},
-			Receipt: store.Receipt{PacketID: 1, Key: "key"},
+			Intent: store.Intent{PacketID: 1, Key: "key"},
 		})
 		f.expectNone("a change for a session that does not exist", "nobody")
 	}

@@ -20,8 +20,8 @@ func (t *Txn) Change(r *Record, c *store.Change) error {
 		return t.groupProgress(c)
 	case store.Checkpoint:
 		return t.putCheckpoint(c.Cursor)
-	case store.Note:
-		return t.note(c.Cursor[0].Queue, c.Value)
+	case store.Bookmark:
+		return t.bookmark(c.Cursor[0].Queue, c.Value)
 	}
 	head, err := t.Head(c.Client)
 	if err != nil || head == nil {

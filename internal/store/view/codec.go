@@ -210,8 +210,8 @@ func (d *Decoder) Will() *store.Will {
 	}
 }
 
-// appendReceipt appends r. An absent receipt, which has the packet ID 0, takes one byte.
-func appendReceipt(b []byte, r *store.Receipt) []byte {
+// appendIntent appends r. An absent intent, which has the packet ID 0, takes one byte.
+func appendIntent(b []byte, r *store.Intent) []byte {
 	b = binary.AppendUvarint(b, uint64(r.PacketID))
 	if r.PacketID == 0 {
 		return b
@@ -222,12 +222,12 @@ func appendReceipt(b []byte, r *store.Receipt) []byte {
 	return binary.AppendVarint(b, r.Since)
 }
 
-func (d *Decoder) receipt() store.Receipt {
+func (d *Decoder) intent() store.Intent {
 	id := d.uint16()
 	if id == 0 {
-		return store.Receipt{}
+		return store.Intent{}
 	}
-	return store.Receipt{PacketID: id, Key: d.String(), Sum: d.Uint(), At: d.position(), Since: d.Int()}
+	return store.Intent{PacketID: id, Key: d.String(), Sum: d.Uint(), At: d.position(), Since: d.Int()}
 }
 
 func bit(set bool, v uint64) uint64 {
@@ -254,7 +254,7 @@ func AppendChange(b []byte, c *store.Change) []byte {
 	b = AppendWill(b, c.Will)
 	b = binary.AppendVarint(b, c.WillAt)
 	b = AppendPositions(b, c.SentUpTo)
-	b = appendReceipt(b, &c.Receipt)
+	b = appendIntent(b, &c.Intent)
 	return AppendOrderedProgress(AppendBytes(b, c.Value), c.Ordered)
 }
 
@@ -274,7 +274,7 @@ func ParseChange(body []byte) (c store.Change, err error) {
 	c.Inflight = d.inflight()
 	c.Outstanding = d.Positions()
 	c.Will, c.WillAt, c.SentUpTo = d.Will(), d.Int(), d.Positions()
-	c.Receipt, c.Value = d.receipt(), d.Bytes()
+	c.Intent, c.Value = d.intent(), d.Bytes()
 	if f&8 != 0 {
 		c.Ordered = d.OrderedProgress()
 	}

@@ -149,8 +149,8 @@ func readDelayed(it *pebble.Iterator) (*store.Delayed, error) {
 }
 
 // IncomingState returns what a session has recorded about an incoming QoS 2 packet ID: its pending
-// receipt, which is zero if there is none, and whether the message is known to be stored.
-func IncomingState(r pebble.Reader, client string, id uint16) (pending store.Receipt, received bool, err error) {
+// intent, which is zero if there is none, and whether the message is known to be stored.
+func IncomingState(r pebble.Reader, client string, id uint16) (pending store.Intent, received bool, err error) {
 	// A concurrent change can only move the ID from the first key to the second.
 	value, err := kv.Get(r, idKey(client, partPending, id))
 	if err != nil {
@@ -158,7 +158,7 @@ func IncomingState(r pebble.Reader, client string, id uint16) (pending store.Rec
 	}
 	if value != nil {
 		d := Decoder{B: value}
-		pending = d.receipt()
+		pending = d.intent()
 	}
 	value, err = kv.Get(r, idKey(client, partReceived, id))
 	return pending, value != nil, err

@@ -52,7 +52,7 @@ func (w *sessionState) encode(b []byte) []byte {
 	b = p.encode(w.head.encode(b))
 	b = appendList(b, s.Subscriptions, appendSubscription)
 	b = appendList(b, s.Received, appendID)
-	b = appendList(b, s.Pending, appendReceipt)
+	b = appendList(b, s.Pending, appendIntent)
 	b = AppendPositions(b, s.Sent2)
 	b = appendList(b, w.qos2, func(b []byte, e *outgoingQoS2) []byte { return appendMessage(b, &e.Inflight) })
 	return AppendWill(b, s.Will)
@@ -66,7 +66,7 @@ func parseDump(client string, dump []byte) (*sessionState, error) {
 	w.progress.read(&d)
 	s.Subscriptions = list(&d, 5, (*Decoder).subscription)
 	s.Received = list(&d, 1, (*Decoder).uint16)
-	s.Pending = list(&d, 5, (*Decoder).receipt)
+	s.Pending = list(&d, 5, (*Decoder).intent)
 	s.Sent2 = d.Positions()
 	w.qos2 = list(&d, 5, func(d *Decoder) outgoingQoS2 { return outgoingQoS2{Inflight: d.message()} })
 	s.Will = d.Will()
@@ -111,7 +111,7 @@ func (w *sessionState) keys(set func(key, value []byte)) {
 		set(idKey(client, partReceived, id), nil)
 	}
 	for i := range s.Pending {
-		set(idKey(client, partPending, s.Pending[i].PacketID), appendReceipt(nil, &s.Pending[i]))
+		set(idKey(client, partPending, s.Pending[i].PacketID), appendIntent(nil, &s.Pending[i]))
 	}
 	for _, p := range s.Sent2 {
 		set(sent2Key(client, p.Queue), binary.AppendVarint(nil, p.Offset))

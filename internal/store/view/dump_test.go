@@ -20,7 +20,7 @@ func TestDumpAndReplace(t *testing.T) {
 	for seed := range uint64(30) {
 		from, to := open(t), open(t)
 		script := storetest.Script{
-			Rng: rand.New(rand.NewPCG(seed, 2)), Now: func() time.Time { return time.UnixMilli(1 << 40) }, Changelog: true,
+			Rng: rand.New(rand.NewPCG(seed, 2)), Now: func() time.Time { return time.UnixMilli(1 << 40) }, SessionLog: true,
 		}
 		for i := range int64(150) {
 			advance(t, from, i, &script)

@@ -37,14 +37,14 @@ func FuzzValues(f *testing.F) {
 	f.Add((&groupHead{members: 1, since: 3, cursor: []store.Position{{Offset: 7}}}).encode(nil))
 	f.Add((&progress{follows: true, at: 9, inflight: []store.Inflight{{PacketID: 1, QoS: 1}}}).encode(nil))
 	f.Add((&outgoingQoS2{step: step{1, 2}, Inflight: store.Inflight{PacketID: 1, QoS: 2}}).encode(nil))
-	f.Add(appendReceipt(nil, &store.Receipt{PacketID: 9, Key: "key", At: store.Position{Queue: 1 << 63, Offset: 4}, Since: 5}))
+	f.Add(appendIntent(nil, &store.Intent{PacketID: 9, Key: "key", At: store.Position{Queue: 1 << 63, Offset: 4}, Since: 5}))
 	f.Add(sessionKey("client", partFilter))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Each of the six decoders may allocate 16 times its input.
 		storetest.CheckAllocs(t, len(b), 100, func() {
 			for _, read := range []func(*Decoder){
 				new(Head).read, new(groupHead).read, new(progress).read, new(checkpoint).read,
-				func(d *Decoder) { d.outgoingQoS2() }, func(d *Decoder) { d.receipt() },
+				func(d *Decoder) { d.outgoingQoS2() }, func(d *Decoder) { d.intent() },
 			} {
 				read(&Decoder{B: b})
 			}

@@ -8,17 +8,17 @@ import (
 
 // Key prefixes of a view. Numbers are big endian so that they sort correctly. Names are
 // length-prefixed so that no name is a prefix of another. Other letters belong to the owner of the
-// view: store/local uses 0 c f i m n o v x y, and store/changelog uses a b c d h l p t u v.
+// view: store/local uses 0 c f i m n o v x y, and store/sessionlog uses a b c d h l p t u v.
 //
 //	"s" client part   a session; part is 0 head, 1 progress, 2 subscription,
 //	                  3 received packet ID, 4 outgoing QoS 2 message, 5 Sent2 of a queue,
-//	                  6 will, 7 pending receipt
+//	                  6 will, 7 pending intent
 //	"g" filter part   a group; part is 0 head, 1 member, 2 started QoS 2 delivery
 //	"e" time client   index of sessions by expiry time
 //	"w" time client   index of wills by due time
 //	"k" run client    index of connected sessions by run
 //	"r" run           the last checkpoint of a run
-//	"q" queue         the note for a queue (notes.go)
+//	"q" queue         the bookmark for a queue (bookmarks.go)
 const (
 	keySession    = 's'
 	keyGroup      = 'g'
@@ -26,7 +26,7 @@ const (
 	keyConnected  = 'k'
 	keyCheckpoint = 'r'
 	keyWill       = 'w'
-	keyNote       = 'q'
+	keyBookmark   = 'q'
 )
 
 // The byte after the name in a session or group key.
@@ -98,8 +98,8 @@ func NumberKey(kind byte, n int64, client string) []byte {
 	return append(b, client...)
 }
 
-func noteKey(q store.Queue) []byte {
-	return binary.BigEndian.AppendUint64([]byte{keyNote}, uint64(q))
+func bookmarkKey(q store.Queue) []byte {
+	return binary.BigEndian.AppendUint64([]byte{keyBookmark}, uint64(q))
 }
 
 // SplitNumber is the inverse of NumberKey.

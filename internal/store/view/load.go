@@ -76,7 +76,7 @@ func (w *sessionState) decodePart(key, value []byte) error {
 		}
 		s.Received = append(s.Received, binary.BigEndian.Uint16(key))
 	case partPending:
-		s.Pending = append(s.Pending, d.receipt())
+		s.Pending = append(s.Pending, d.intent())
 	case partQoS2:
 		w.qos2 = append(w.qos2, d.outgoingQoS2())
 	case partWill:

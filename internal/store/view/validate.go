@@ -35,15 +35,15 @@ func Validate(c *store.Change) error {
 			return errPacketID
 		}
 	case store.Receive:
-		if c.Receipt.PacketID == 0 {
+		if c.Intent.PacketID == 0 {
 			return errNoMessage
 		}
-	case store.Note:
+	case store.Bookmark:
 		if len(c.Cursor) == 0 {
 			return errNoQueue
 		}
 	default:
-		if c.Kind == 0 || c.Kind > store.Note {
+		if c.Kind == 0 || c.Kind > store.Bookmark {
 			return errUnknownKind
 		}
 	}

@@ -25,11 +25,11 @@ func (w *sessionState) validate() error {
 		return errNoWill
 	case !isIncreasing(s.Subscriptions, func(s *store.Subscription) string { return s.Filter }),
 		!isIncreasing(s.Received, func(id *uint16) uint16 { return *id }),
-		!isIncreasing(s.Pending, func(r *store.Receipt) uint16 { return r.PacketID }),
+		!isIncreasing(s.Pending, func(r *store.Intent) uint16 { return r.PacketID }),
 		!isIncreasing(s.Sent2, func(p *store.Position) store.Queue { return p.Queue }),
 		!slices.IsSortedFunc(w.qos2, outgoingQoS2.compare):
 		return errDuplicate
-	case slices.Contains(s.Received, 0), slices.ContainsFunc(s.Pending, func(r store.Receipt) bool { return r.PacketID == 0 }):
+	case slices.Contains(s.Received, 0), slices.ContainsFunc(s.Pending, func(r store.Intent) bool { return r.PacketID == 0 }):
 		return errPacketID
 	}
 	return w.validateInflight()

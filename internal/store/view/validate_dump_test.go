@@ -20,8 +20,8 @@ func TestReplaceRejectsInvalidDumps(t *testing.T) {
 		"filter too long":                          func(w *sessionState) { w.session.Subscriptions[1].Filter = long },
 		"duplicate received packet ID":             func(w *sessionState) { w.session.Received = twice(w.session.Received) },
 		"received packet ID 0":                     func(w *sessionState) { w.session.Received[0] = 0 },
-		"duplicate receipt":                        func(w *sessionState) { w.session.Pending = twice(w.session.Pending) },
-		"receipt with packet ID 0":                 func(w *sessionState) { w.session.Pending[0].PacketID = 0 },
+		"duplicate intent":                         func(w *sessionState) { w.session.Pending = twice(w.session.Pending) },
+		"intent with packet ID 0":                  func(w *sessionState) { w.session.Pending[0].PacketID = 0 },
 		"duplicate queue in Sent2":                 func(w *sessionState) { w.session.Sent2 = twice(w.session.Sent2) },
 		"duplicate QoS 2 message":                  func(w *sessionState) { w.qos2 = twice(w.qos2) },
 		"QoS 2 message with packet ID 0":           func(w *sessionState) { w.qos2[0].PacketID = 0 },
@@ -70,12 +70,12 @@ func fullSession(t *testing.T) *sessionState {
 	begin := connectChange("c")
 	begin.Will = &store.Will{Topic: "w"}
 	receive := func(id uint16) store.Change {
-		return store.Change{Kind: store.Receive, Client: "c", Receipt: store.Receipt{PacketID: id, Key: "key"}}
+		return store.Change{Kind: store.Receive, Client: "c", Intent: store.Intent{PacketID: id, Key: "key"}}
 	}
 	db := open(t)
 	write(
 		t, db, 1, begin, subscribeChange("c", "a", 5), subscribeChange("c", "$share/g/a", 5), receive(3), receive(4),
-		store.Change{Kind: store.Receipted, Client: "c", PacketID: 3},
+		store.Change{Kind: store.Fulfilled, Client: "c", PacketID: 3},
 		qos2Change(store.Send2, 1, 40, ""), qos2Change(store.Send2, 2, 50, ""),
 		store.Change{Kind: store.Detach, Client: "c", Inflight: []store.Inflight{{PacketID: 5, QoS: 1}}, WillAt: 9},
 	)

@@ -17,7 +17,7 @@ func TestValidate(t *testing.T) {
 	}
 	one := func(in store.Inflight) []store.Inflight { return []store.Inflight{in} }
 	for name, c := range map[string]store.Change{
-		"unknown kind":            {Kind: store.Note + 1},
+		"unknown kind":            {Kind: store.Bookmark + 1},
 		"client ID too long":      {Kind: store.Connect, Client: long},
 		"filter too long":         {Kind: store.Unsubscribe, Subscription: store.Subscription{Filter: long}},
 		"Send2 without a message": {Kind: store.Send2},
@@ -31,7 +31,7 @@ func TestValidate(t *testing.T) {
 		},
 		"Detach with packet ID 0":  {Kind: store.Detach, Inflight: one(store.Inflight{QoS: 1})},
 		"Receive with packet ID 0": {Kind: store.Receive},
-		"Note without a queue":     {Kind: store.Note},
+		"Bookmark without a queue": {Kind: store.Bookmark},
 	} {
 		if Validate(&c) == nil {
 			t.Errorf("%s: the change was accepted", name)

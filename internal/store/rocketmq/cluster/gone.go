@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Sessions, groups, receipts and will claims store positions, and wait while the queue of a
+// Sessions, groups, intents and will claims store positions, and wait while the queue of a
 // position is unavailable. That wait has to end if the queue will never return. A queue is gone if
 // the operator has retired or replaced its broker, or if no route lists the queue and its broker
 // confirms that it has no messages for it. A broker that does not answer proves nothing.

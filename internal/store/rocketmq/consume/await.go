@@ -19,35 +19,35 @@ const dispatchTimeout = time.Second
 
 // AwaitEnd waits until the sink has finished with the messages that a RocketMQ topic had at the
 // time of the call. It asks the brokers, because other nodes may be ahead of this node's tailers.
-func (c *Consumer) AwaitEnd(topic string) error {
-	c.tail.mu.Lock()
-	watched := c.isWatchedLocked(topic)
-	c.tail.mu.Unlock()
+func (s *Source) AwaitEnd(topic string) error {
+	s.tail.mu.Lock()
+	watched := s.isWatchedLocked(topic)
+	s.tail.mu.Unlock()
 	if !watched {
 		return nil
 	}
-	if r := c.cluster.KnownTopic(topic); r == nil || len(r.Queues()) == 0 {
+	if r := s.cluster.KnownTopic(topic); r == nil || len(r.Queues()) == 0 {
 		// Another node may have just created the topic.
-		ctx, cancel := c.cluster.QueryContext()
+		ctx, cancel := s.cluster.QueryContext()
 		defer cancel()
-		if _, err := c.cluster.FetchTopicOnce(ctx, topic); errors.Is(err, remoting.ErrTopicNotExist) {
+		if _, err := s.cluster.FetchTopicOnce(ctx, topic); errors.Is(err, remoting.ErrTopicNotExist) {
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	f := c.tail.findReady(topic)
+	f := s.tail.findReady(topic)
 	if f == nil || f.err != nil {
-		c.RouteChanged(topic) // starts tailing before the caller retries
+		s.RouteChanged(topic) // starts tailing before the caller retries
 		return store.ErrUnavailable
 	}
-	c.tailKnownQueues(f)
+	s.tailKnownQueues(f)
 	f.mu.Lock()
 	tailers := slices.Collect(maps.Values(f.tailers))
 	f.mu.Unlock()
 	var failed atomic.Bool
 	forEachTailer(tailers, func(tl *tailer) {
-		if err := tl.awaitEnd(); err != nil && !c.cluster.IsGone(tl.q.Key, err) {
+		if err := tl.awaitEnd(); err != nil && !s.cluster.IsGone(tl.q.Key, err) {
 			failed.Store(true)
 		}
 	})
@@ -58,10 +58,10 @@ func (c *Consumer) AwaitEnd(topic string) error {
 }
 
 func (f *tailer) awaitEnd() error {
-	acknowledged := f.c.opts.NotifiedUpTo(f.q.Queue)
-	ctx, cancel := f.c.cluster.QueryContext()
+	acknowledged := f.source.opts.NotifiedUpTo(f.q.Queue)
+	ctx, cancel := f.source.cluster.QueryContext()
 	defer cancel()
-	end, err := f.c.logs.FindEnd(ctx, f.q)
+	end, err := f.source.logs.FindEnd(ctx, f.q)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (f *tailer) awaitEnd() error {
 // time. It polls, so that tailers pay nothing for notifications that hardly anyone waits for.
 func (f *tailer) awaitFinished(offset int64, timeout time.Duration) bool {
 	const step = 2 * time.Millisecond
-	ctx := f.c.cluster.Context
+	ctx := f.source.cluster.Context
 	var stalled time.Duration
 	for at := f.finished.Load(); at < offset; {
 		if stalled >= timeout || ctx.Err() != nil {

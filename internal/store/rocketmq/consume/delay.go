@@ -67,10 +67,10 @@ func (d *delay) oldest() (since time.Time, err error) {
 }
 
 // ReadDelays lists the queues in which live delivery is failing or behind.
-func (c *Consumer) ReadDelays() (all []store.ReadDelay) {
-	for _, f := range c.tail.tailers() {
+func (s *Source) ReadDelays() (all []store.ReadDelay) {
+	for _, f := range s.tail.tailers() {
 		// Package cluster reports a missing topic.
-		if since, err := f.delay.oldest(); !since.IsZero() && !cluster.IsMissing(err) && (err == nil || !c.cluster.IsReplaced(f.q.Broker)) {
+		if since, err := f.delay.oldest(); !since.IsZero() && !cluster.IsMissing(err) && (err == nil || !s.cluster.IsReplaced(f.q.Broker)) {
 			all = append(all, store.ReadDelay{Queue: f.q.Key, Topic: f.q.Name.Topic, Broker: f.q.Name.Broker, Since: since, Err: err})
 		}
 	}

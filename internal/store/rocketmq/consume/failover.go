@@ -74,9 +74,9 @@ func (f *tailer) mayHaveFailedOver(rec *store.Record) bool {
 	if len(brokers) < 2 {
 		return false
 	}
-	now, recent := f.c.now(), 3*f.c.opts.QueueFailover
+	now, recent := f.source.now(), 3*f.source.opts.QueueFailover
 	return time.Since(f.q.LastSwitch()) < recent || now-f.across.misplacedAt.Load() < recent.Milliseconds() ||
-		now-rec.Order.Time > f.c.opts.QueueFailover.Milliseconds()/2 ||
+		now-rec.Order.Time > f.source.opts.QueueFailover.Milliseconds()/2 ||
 		slices.ContainsFunc(brokers, func(qs []*cluster.Queue) bool { return qs[0].Broker.ReturnedWithin(recent) })
 }
 
@@ -95,7 +95,7 @@ func (o *failoverOrder) await(ctx context.Context, f *tailer, recs []store.Recor
 			n++
 		case needsEnd:
 			o.mu.Unlock()
-			f.ends[p.q] = f.c.endOrZero(ctx, p.q)
+			f.ends[p.q] = f.source.endOrZero(ctx, p.q)
 			o.mu.Lock()
 		case n > 0:
 			return n

@@ -14,11 +14,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // The topic index is keyed by logical offsets, because a logical offset is never reused for another
-// message. Tailers index the messages that they read, and Consumer.fill indexes any others that
+// message. Tailers index the messages that they read, and Source.fill indexes any others that
 // resumed sessions need. Both omit duplicates, so a reader can deliver every message that the index
 // returns.
 
@@ -30,36 +30,36 @@ const (
 
 // OpenIndex opens the topic index in dir, which no other process may use. If that fails, sessions
 // scan the queues instead.
-func (c *Consumer) OpenIndex(dir string) {
+func (s *Source) OpenIndex(dir string) {
 	x, err := index.Open(index.Options{
-		FS: vfs.Default, Dir: dir, Logger: c.cluster.Log, Stats: &c.stats.Index,
-		MaxBytes: c.opts.MaxIndexBytes, MemtableRecords: c.opts.IndexRunRecords, MemtableBytes: c.opts.IndexMemoryBytes, Fill: c.fill,
+		FS: vfs.Default, Dir: dir, Logger: s.cluster.Log, Stats: &s.stats.Index,
+		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, MemtableBytes: s.opts.IndexMemoryBytes, Fill: s.fill,
 	})
 	if err != nil {
-		c.opts.Logger.Error("failed to open the topic index; continuing without it", "err", err,
+		s.opts.Logger.Error("failed to open the topic index; continuing without it", "err", err,
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}
-	c.index.Store(x)
+	s.index.Store(x)
 }
 
 // HasIndex reports whether the topic index is open.
-func (c *Consumer) HasIndex() bool { return c.index.Load() != nil }
+func (s *Source) HasIndex() bool { return s.index.Load() != nil }
 
 // IndexBytes returns the size of the index on disk.
-func (c *Consumer) IndexBytes() int64 { return c.index.Load().Bytes() }
+func (s *Source) IndexBytes() int64 { return s.index.Load().Bytes() }
 
 // CloseIndex closes the index. The cluster's context must already be canceled.
-func (c *Consumer) CloseIndex() { c.index.Load().Close() }
+func (s *Source) CloseIndex() { s.index.Load().Close() }
 
 // TrimIndex removes the index entries of expired messages. It is called about once per minute.
-func (c *Consumer) TrimIndex() {
+func (s *Source) TrimIndex() {
 	oldest := map[store.Queue]int64{}
-	for _, tl := range c.tail.tailers() {
+	for _, tl := range s.tail.tailers() {
 		if first := tl.oldest.Load(); first >= 0 {
 			oldest[tl.q.Key] = tl.q.Offsets.Logical(first)
 		}
 	}
-	c.index.Load().Trim(oldest)
+	s.index.Load().Trim(oldest)
 }
 
 // messageSum computes index.Record.Sum, a fingerprint of a stored message. It is the same on all
@@ -74,11 +74,11 @@ type verification struct {
 
 // verifyIndex checks the index against the contents of q, because RocketMQ's data may have been
 // replaced while this node was down. It must succeed before the index is used for q.
-func (c *Consumer) verifyIndex(q *queuelog.Log) error {
-	x := c.index.Load()
-	v := c.verified.Find(q.Number)
+func (s *Source) verifyIndex(q *logical.Log) error {
+	x := s.index.Load()
+	v := s.verified.Find(q.Number)
 	if v == nil {
-		v = c.verified.Add(q.Number, func() *verification { return new(verification) })
+		v = s.verified.Add(q.Number, func() *verification { return new(verification) })
 	}
 	if x == nil || v.done.Load() {
 		return nil
@@ -88,10 +88,10 @@ func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 	if v.done.Load() {
 		return nil
 	}
-	ctx, cancel := c.cluster.QueryContext()
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
-	if err := x.Verify(q.Key, func(at int64, sum uint64) (bool, error) { return c.hasMessage(ctx, q, at, sum) }); err != nil {
-		return c.cluster.ReadError(q.Queue, err)
+	if err := x.Verify(q.Key, func(at int64, sum uint64) (bool, error) { return s.hasMessage(ctx, q, at, sum) }); err != nil {
+		return s.cluster.ReadError(q.Queue, err)
 	}
 	v.done.Store(true)
 	return nil
@@ -99,16 +99,16 @@ func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 
 // hasMessage reports whether the message at a logical offset still has the given fingerprint. It is
 // the callback for index.Index.Verify.
-func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int64, sum uint64) (matches bool, err error) {
-	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
+func (s *Source) hasMessage(ctx context.Context, q *logical.Log, logicalOffset int64, sum uint64) (matches bool, err error) {
+	if err := s.logs.EnsureCurrent(ctx, q); err != nil {
 		return false, err
 	}
-	offset := q.Offsets.Broker(logical)
-	if q.Offsets.Logical(offset) != logical {
+	offset := q.Offsets.Broker(logicalOffset)
+	if q.Offsets.Logical(offset) != logicalOffset {
 		// The message was lost in a truncation, which logical offsets already account for.
 		return true, nil
 	}
-	res, err := c.logs.PullOnce(ctx, q, offset, 1)
+	res, err := s.logs.PullOnce(ctx, q, offset, 1)
 	if err != nil {
 		return false, err
 	}
@@ -125,16 +125,16 @@ func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int6
 // fill implements index.Options.Fill by indexing a range that the index does not cover yet. It uses
 // shared pulls, so the readers that are waiting for the range find their messages in the pull
 // cache.
-func (c *Consumer) fill(key store.Queue, gap index.Range) error {
-	q, err := c.logs.FindLog(key)
+func (s *Source) fill(key store.Queue, gap index.Range) error {
+	q, err := s.logs.FindLog(key)
 	if err != nil {
 		return err
 	}
-	x, ctx := c.index.Load(), c.cluster.Context
-	if err := c.ensureMapped(q, gap.From); err != nil {
+	x, ctx := s.index.Load(), s.cluster.Context
+	if err := s.ensureMapped(q, gap.From); err != nil {
 		return err
 	}
-	p := c.logs.NewPuller(q, 0)
+	p := s.logs.NewPuller(q, 0)
 	p.Share, p.Next = true, q.Offsets.Broker(gap.From)
 	p.Limit = min(q.Offsets.Broker(gap.To), p.Next+fillMessages)
 	// The offsets from gap.From up to next were lost in a truncation.
@@ -142,13 +142,13 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 		x.Add(key, index.Range{From: gap.From, To: min(next, gap.To)}, nil)
 		return nil
 	}
-	decoder := c.GetDecoder()
-	defer c.PutDecoder(decoder)
-	duplicates := queuelog.Duplicates{L: c.logs, Q: q}
+	decoder := s.GetDecoder()
+	defer s.PutDecoder(decoder)
+	duplicates := logical.Duplicates{L: s.logs, Q: q}
 	defer duplicates.Share()
 	var records []index.Record
 	bytes, start := 0, p.Next
-	_, err = p.Each(ctx, decoder, func(m *queuelog.Message) (more bool, err error) {
+	_, err = p.Each(ctx, decoder, func(m *logical.Message) (more bool, err error) {
 		rec := index.Record{Offset: q.Offsets.Logical(m.Offset), Sum: messageSum(m.PhysicalOffset, m.StoredAt)}
 		duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
 		if !m.Undeliverable && !m.FromNode {
@@ -167,7 +167,7 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	})
 	switch {
 	case p.Epoch != q.Offsets.Epoch():
-		return queuelog.ErrOffsetsChanged
+		return logical.ErrOffsetsChanged
 	// The start of the range has expired. Readers scan that part themselves, which is how they
 	// learn that they missed messages.
 	case p.Oldest > start:
@@ -180,8 +180,8 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	return nil
 }
 
-func (c *Consumer) ensureMapped(q *queuelog.Log, logical int64) error {
-	ctx, cancel := c.cluster.QueryContext()
+func (s *Source) ensureMapped(q *logical.Log, logicalOffset int64) error {
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
-	return c.logs.EnsureMapped(ctx, q, logical)
+	return s.logs.EnsureMapped(ctx, q, logicalOffset)
 }

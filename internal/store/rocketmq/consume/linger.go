@@ -20,19 +20,19 @@ import (
 const Linger = 30 * time.Second
 
 // LeaveIdle stops consuming the topics that have not been needed for Linger.
-func (c *Consumer) LeaveIdle(now time.Time) {
-	idle := c.tail.findIdle(c, now)
+func (s *Source) LeaveIdle(now time.Time) {
+	idle := s.tail.findIdle(s, now)
 	if len(idle) == 0 {
 		return
 	}
 	began := time.Now()
-	awaited := c.findAwaited(idle)
+	awaited := s.findAwaited(idle)
 	// The search may scan all sessions, so delay the next one to spend only about 1% of the time
 	// searching.
 	recheck := now.Add(100 * time.Since(began))
 	for _, name := range idle {
-		if c.tail.leaveOrKeep(c, name, awaited[name], recheck) {
-			c.cluster.StopWaitingFor(name)
+		if s.tail.leaveOrKeep(s, name, awaited[name], recheck) {
+			s.cluster.StopWaitingFor(name)
 		}
 	}
 }
@@ -40,18 +40,18 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 // isNeededLocked is like isWatchedLocked, except that a leading wildcard does not need a name that
 // has only appeared in another filter. If such a topic is created and registered later,
 // RouteChanged starts tailing it.
-func (c *Consumer) isNeededLocked(name string) bool {
-	return c.tail.literalWatches[name] > 0 ||
-		(c.isWatchedLocked(name) && (name == c.opts.DefaultTopic || c.registry.Knows(name) || c.cluster.KnownTopic(name) != nil))
+func (s *Source) isNeededLocked(name string) bool {
+	return s.tail.literalWatches[name] > 0 ||
+		(s.isWatchedLocked(name) && (name == s.opts.DefaultTopic || s.registry.Knows(name) || s.cluster.KnownTopic(name) != nil))
 }
 
 // findIdle returns the topics that have had no watch for Linger.
-func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
+func (t *tail) findIdle(source *Source, now time.Time) (idle []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, f := range t.topics {
 		switch {
-		case c.isNeededLocked(name):
+		case source.isNeededLocked(name):
 			f.idle = time.Time{}
 		case f.idle.IsZero():
 			f.idle = now
@@ -64,33 +64,33 @@ func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
 
 // leaveOrKeep stops consuming a topic if it is still idle, and reports whether it did so. If keep
 // is true, it does not stop, but restarts the topic's linger period at the time given by recheck.
-func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Time) bool {
+func (t *tail) leaveOrKeep(source *Source, name string, keep bool, recheck time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.topics[name]
 	switch {
-	case f == nil || f.idle.IsZero() || c.isNeededLocked(name):
+	case f == nil || f.idle.IsZero() || source.isNeededLocked(name):
 		return false
 	case keep:
 		f.idle = recheck
 		return false
 	}
-	t.stopLocked(c, f)
+	t.stopLocked(source, f)
 	return true
 }
 
 // findAwaited returns those of the given RocketMQ topics for which some stored session would use
 // the index.
-func (c *Consumer) findAwaited(topics []string) map[string]bool {
+func (s *Source) findAwaited(topics []string) map[string]bool {
 	awaited := map[string]bool{}
-	if !c.HasIndex() {
+	if !s.HasIndex() {
 		return awaited
 	}
-	c.opts.EachSubscription(func(s *store.Subscription) (more bool) {
-		if _, _, shared, _ := topic.ParseShare(s.Filter); shared || s.QoS == 0 || s.Filter == store.P2P || !isSelective(s.Filter) {
+	s.opts.EachSubscription(func(sub *store.Subscription) (more bool) {
+		if _, _, shared, _ := topic.ParseShare(sub.Filter); shared || sub.QoS == 0 || sub.Filter == store.P2P || !isSelective(sub.Filter) {
 			return true
 		}
-		for _, name := range c.registry.TopicsOf(s.Filter) {
+		for _, name := range s.registry.TopicsOf(sub.Filter) {
 			if slices.Contains(topics, name) {
 				awaited[name] = true
 			}
@@ -109,15 +109,15 @@ func isSelective(filter string) bool {
 
 // ResumeIndexing resumes consuming the topics that this node indexed before it restarted, if stored
 // sessions still need them.
-func (c *Consumer) ResumeIndexing() {
-	x := c.index.Load()
+func (s *Source) ResumeIndexing() {
+	x := s.index.Load()
 	if x.Bytes() == 0 {
 		return
 	}
 	var indexed []string
-	for _, name := range c.registry.TopicsOf("#") {
-		ctx, cancel := c.cluster.QueryContext()
-		route, err := c.cluster.FetchTopic(ctx, name)
+	for _, name := range s.registry.TopicsOf("#") {
+		ctx, cancel := s.cluster.QueryContext()
+		route, err := s.cluster.FetchTopic(ctx, name)
 		cancel()
 		if err == nil && slices.ContainsFunc(route.Queues(), func(q *cluster.Queue) bool { return x.Covers(q.Key) }) {
 			indexed = append(indexed, name)
@@ -126,8 +126,8 @@ func (c *Consumer) ResumeIndexing() {
 	if len(indexed) == 0 {
 		return
 	}
-	for name := range c.findAwaited(indexed) {
+	for name := range s.findAwaited(indexed) {
 		// If this fails, the first returning session starts tailing the topic.
-		_, _ = c.tailTopic(name, c.now(), 0)
+		_, _ = s.tailTopic(name, s.now(), 0)
 	}
 }

@@ -36,7 +36,7 @@ const (
 
 // ordering merges the queues of one topic on one broker in commit log order.
 type ordering struct {
-	c            *Consumer
+	source       *Source
 	otherWriters *atomic.Bool // shared by the topic; see cluster.Queue.HasOtherWriters
 
 	mu           sync.Mutex
@@ -58,19 +58,19 @@ type mergeInput struct {
 	// queue until its next pull response.
 	stalled bool
 
-	overdue chan struct{} // see queuelog.Puller.Overdue
+	overdue chan struct{} // see logical.Puller.Overdue
 }
 
-func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
-	return &ordering{c: c, otherWriters: otherWriters, changed: make(chan struct{})}
+func newOrdering(source *Source, otherWriters *atomic.Bool) *ordering {
+	return &ordering{source: source, otherWriters: otherWriters, changed: make(chan struct{})}
 }
 
 // Spread returns the queues that have to be read together with the given one; see store.Store.
 // RocketMQ applications and Java proxies spread messages over all queues of a topic. Nodes do so
 // only in a failover, which leaves no trace, so the queues of several brokers are always merged. A
 // broker that is down stands alone, so that no other broker's queue waits for it.
-func (c *Consumer) Spread(key store.Queue) []store.Queue {
-	switch q := c.cluster.FindQueue(key); {
+func (s *Source) Spread(key store.Queue) []store.Queue {
+	switch q := s.cluster.FindQueue(key); {
 	case q == nil || (!q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || !q.Broker.MayRead())):
 	case q.Broker.MayRead():
 		return q.SiblingKeys()
@@ -188,7 +188,7 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, inputs []*mergeInput) {
 	ends := make([]int64, len(inputs))
 	var wg sync.WaitGroup
 	for i, in := range inputs {
-		wg.Go(func() { ends[i] = o.c.endOrZero(ctx, in.q) })
+		wg.Go(func() { ends[i] = o.source.endOrZero(ctx, in.q) })
 	}
 	wg.Wait()
 	o.mu.Lock()
@@ -205,12 +205,12 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, inputs []*mergeInput) {
 
 // endOrZero returns the broker offset of the end of q. It returns 0 if the broker does not respond,
 // so that no tailer waits for messages that would not arrive either.
-func (c *Consumer) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
+func (s *Source) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
 	addr, err := q.Broker.LiveAddr()
 	if err != nil {
 		return 0
 	}
-	end, err := c.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
+	end, err := s.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
 	if err != nil {
 		q.Broker.NoteFailure(err)
 		return 0

@@ -12,10 +12,10 @@ import (
 
 // watchP2P implements Watch for store.P2P. It does not block, and omits topics whose tailing is
 // still being set up.
-func (c *Consumer) watchP2P() []store.Position {
+func (s *Source) watchP2P() []store.Position {
 	var v []store.Position
-	for _, topic := range c.registry.P2PTopics() {
-		if f := c.tail.findReady(topic); f != nil {
+	for _, topic := range s.registry.P2PTopics() {
+		if f := s.tail.findReady(topic); f != nil {
 			v = append(v, f.positions()...)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // Read returns the records that match the query q, starting at the given position; see store.Store.
@@ -20,20 +20,20 @@ import (
 // If this node tails the queue, Read goes no further than the tailer has. It then needs no request
 // to find the end of the queue, and the delivery order that the tailers establish also holds for
 // the reader.
-func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
-	if c.cluster.Context.Err() != nil { // A stopped tailer would look like the end of the queue.
+func (s *Source) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
+	if s.cluster.Context.Err() != nil { // A stopped tailer would look like the end of the queue.
 		return nil, from.Offset, 0, store.ErrClosed
 	}
-	qu, err := c.logs.FindLog(from.Queue)
+	qu, err := s.logs.FindLog(from.Queue)
 	if err != nil {
 		return nil, from.Offset, 0, err
 	}
-	if !c.mayHold(qu.Name.Topic, q.Filters) {
-		return nil, max(from.Offset, c.tail.nextOf(qu.Queue).Load()), 0, nil
+	if !s.mayHold(qu.Name.Topic, q.Filters) {
+		return nil, max(from.Offset, s.tail.nextOf(qu.Queue).Load()), 0, nil
 	}
-	r := reading{c: c, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: queuelog.Duplicates{L: c.logs, Q: qu}}
+	r := reading{source: s, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: logical.Duplicates{L: s.logs, Q: qu}}
 	defer r.close()
-	tl := c.tail.tailer(qu.Queue)
+	tl := s.tail.tailer(qu.Queue)
 	// The index cannot be used without a tailer, because only a tailer detects truncations.
 	if tl == nil || !tl.hasBegun() {
 		return r.read(nil, math.MaxInt64)
@@ -43,7 +43,7 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	case from.Offset == end:
 		return nil, end, 0, nil
 	// The tailer has read no message since a truncation, so its offset cannot be compared.
-	case queuelog.EpochAt(from.Offset) > queuelog.EpochAt(end):
+	case logical.EpochAt(from.Offset) > logical.EpochAt(end):
 		return r.read(nil, math.MaxInt64)
 	// The position comes from a node that was ahead of this one, or the queue was truncated.
 	case from.Offset > end:
@@ -51,27 +51,27 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	case slices.Contains(q.Filters, qu.Name.Topic+"/#"): // The index would return every message.
 		return r.read(nil, end)
 	default:
-		if err := c.verifyIndex(qu); err != nil {
+		if err := s.verifyIndex(qu); err != nil {
 			return nil, from.Offset, 0, err
 		}
-		return r.read(c.index.Load(), end)
+		return r.read(s.index.Load(), end)
 	}
 }
 
 // GetDecoder returns a pooled decoder for use by one goroutine, which must return it with
 // PutDecoder.
-func (c *Consumer) GetDecoder() *codec.Decoder {
-	if d, ok := c.decoders.Get().(*codec.Decoder); ok {
+func (s *Source) GetDecoder() *codec.Decoder {
+	if d, ok := s.decoders.Get().(*codec.Decoder); ok {
 		return d
 	}
 	d := codec.NewDecoder()
-	d.TopicPrefix = c.cluster.Client.FullName("")
+	d.TopicPrefix = s.cluster.Client.FullName("")
 	return d
 }
 
 // mayHold reports whether a RocketMQ topic may contain messages that match one of the filters.
-func (c *Consumer) mayHold(topic string, filters []string) bool {
-	if topic == c.opts.DefaultTopic {
+func (s *Source) mayHold(topic string, filters []string) bool {
+	if topic == s.opts.DefaultTopic {
 		return len(filters) > 0
 	}
 	return slices.ContainsFunc(filters, func(filter string) bool {
@@ -94,19 +94,19 @@ func (t *tail) tailer(q *cluster.Queue) *tailer {
 }
 
 // Get returns the record at the given position; see store.Store.
-func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
-	q, err := c.logs.FindLog(at.Queue)
+func (s *Source) Get(at store.Position) (rec store.Record, err error) {
+	q, err := s.logs.FindLog(at.Queue)
 	if err != nil {
 		return rec, err
 	}
-	if tl := c.tail.tailer(q.Queue); tl != nil {
+	if tl := s.tail.tailer(q.Queue); tl != nil {
 		if rec, ok := tl.recent.get(at.Offset); ok {
 			return rec, nil
 		}
 	}
-	ctx, cancel := c.cluster.QueryContext()
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
-	if err := c.logs.EnsureMapped(ctx, q, at.Offset); err != nil {
+	if err := s.logs.EnsureMapped(ctx, q, at.Offset); err != nil {
 		return rec, err
 	}
 	offset := q.Offsets.Broker(at.Offset)
@@ -114,15 +114,15 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 	if q.Offsets.Logical(offset) != at.Offset {
 		return rec, gone // The message was lost in a truncation.
 	}
-	res, err := c.logs.PullOnce(ctx, q, offset, 1)
+	res, err := s.logs.PullOnce(ctx, q, offset, 1)
 	if err != nil {
 		return rec, err
 	}
 	if outcome, _ := res.Outcome(offset); outcome == remoting.Unclear {
 		return rec, fmt.Errorf("%w: offset %d of %s cannot be read now", store.ErrUnavailable, at.Offset, q.Name)
 	}
-	decoder := c.GetDecoder()
-	defer c.decoders.Put(decoder)
+	decoder := s.GetDecoder()
+	defer s.decoders.Put(decoder)
 	err = cluster.EachMessage(res.Body, func(m *message.Message) error {
 		if m.QueueOffset != offset {
 			return gone

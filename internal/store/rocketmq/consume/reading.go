@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 const (
@@ -25,8 +25,8 @@ const (
 
 // reading is the state of one Read.
 type reading struct {
-	c      *Consumer
-	q      *queuelog.Log
+	source *Source
+	q      *logical.Log
 	query  *store.Query
 	recent *tailCache // nil if the queue is not being tailed
 	from   int64
@@ -42,7 +42,7 @@ type reading struct {
 	cancel     context.CancelFunc
 	epoch      int64
 	decoder    *codec.Decoder
-	duplicates queuelog.Duplicates
+	duplicates logical.Duplicates
 }
 
 // connect prepares r to pull from the broker.
@@ -50,9 +50,9 @@ func (r *reading) connect() error {
 	if r.ctx != nil {
 		return nil
 	}
-	r.ctx, r.cancel = r.c.cluster.QueryContext()
-	r.decoder = r.c.GetDecoder()
-	err := r.c.logs.EnsureMapped(r.ctx, r.q, r.from)
+	r.ctx, r.cancel = r.source.cluster.QueryContext()
+	r.decoder = r.source.GetDecoder()
+	err := r.source.logs.EnsureMapped(r.ctx, r.q, r.from)
 	r.epoch = r.q.Offsets.Epoch()
 	return err
 }
@@ -60,7 +60,7 @@ func (r *reading) connect() error {
 func (r *reading) close() {
 	if r.ctx != nil {
 		r.cancel()
-		r.c.PutDecoder(r.decoder)
+		r.source.PutDecoder(r.decoder)
 		r.duplicates.Share()
 	}
 }
@@ -70,11 +70,11 @@ func (r *reading) checkOffset() error {
 	if err := r.connect(); err != nil {
 		return err
 	}
-	end, err := r.c.logs.FindEnd(r.ctx, r.q)
+	end, err := r.source.logs.FindEnd(r.ctx, r.q)
 	if err != nil || end >= r.from {
 		return err
 	}
-	return r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
+	return r.source.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
 }
 
 func (r *reading) isFull() bool { return r.left <= 0 || r.examined >= maxExamined }
@@ -105,10 +105,10 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 // returned only if the read made no progress.
 func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, error) {
 	switch {
-	case errors.Is(err, queuelog.ErrBeyondEnd) && next == r.from:
-		return nil, r.from, 0, r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
+	case errors.Is(err, logical.ErrBeyondEnd) && next == r.from:
+		return nil, r.from, 0, r.source.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
 	case r.ctx != nil && r.epoch != r.q.Offsets.Epoch():
-		return nil, r.from, 0, queuelog.ErrOffsetsChanged
+		return nil, r.from, 0, logical.ErrOffsetsChanged
 	case next > r.from:
 		err = nil
 	}
@@ -119,7 +119,7 @@ func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, e
 type fetch struct {
 	index.Range
 	ranges []index.Range
-	puller *queuelog.Puller // nil until the fetch has started
+	puller *logical.Puller // nil until the fetch has started
 }
 
 func groupRanges(ranges []index.Range) (all []fetch) {
@@ -166,7 +166,7 @@ func (r *reading) readStep(next int64, step *index.Step) (int64, error) {
 
 func (r *reading) countSkipped(from, to int64) {
 	if n := r.q.Offsets.Broker(to) - r.q.Offsets.Broker(from); n > 0 {
-		r.c.stats.Skipped.Add(n)
+		r.source.stats.Skipped.Add(n)
 	}
 }
 
@@ -199,7 +199,7 @@ func (r *reading) startFetches(fetches []fetch) error {
 	}
 	for i := range fetches[:min(n, len(fetches))] {
 		if f := &fetches[i]; f.puller == nil && (i == 0 || !r.recent.has(f.From)) {
-			p := r.c.logs.NewPuller(r.q, r.q.Offsets.Broker(f.From))
+			p := r.source.logs.NewPuller(r.q, r.q.Offsets.Broker(f.From))
 			p.Share, p.Limit = true, r.q.Offsets.Broker(f.To)
 			p.Start()
 			f.puller = &p
@@ -213,15 +213,15 @@ func (r *reading) startFetches(fetches []fetch) error {
 func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
 	p, ranges := f.puller, f.ranges
 	start := p.Next
-	missed, err := p.Each(r.ctx, r.decoder, func(m *queuelog.Message) (more bool, err error) {
-		logical := r.q.Offsets.Logical(m.Offset)
-		for len(ranges) > 1 && ranges[0].To <= logical {
+	missed, err := p.Each(r.ctx, r.decoder, func(m *logical.Message) (more bool, err error) {
+		logicalOffset := r.q.Offsets.Logical(m.Offset)
+		for len(ranges) > 1 && ranges[0].To <= logicalOffset {
 			ranges = ranges[1:]
 		}
 		r.examined++
 		r.pulled += len(m.Record.Payload)
-		if logical >= ranges[0].From {
-			err = r.takeIfWanted(m, logical, exact)
+		if logicalOffset >= ranges[0].From {
+			err = r.takeIfWanted(m, logicalOffset, exact)
 		}
 		return !r.isFull(), err
 	})
@@ -235,7 +235,7 @@ func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
 	return max(f.From, r.q.Offsets.LogicalBefore(p.Next)), err
 }
 
-func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) error {
+func (r *reading) takeIfWanted(m *logical.Message, logicalOffset int64, exact bool) error {
 	if !exact {
 		r.duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
 	}
@@ -254,7 +254,7 @@ func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) e
 		}
 	}
 	rec := m.Record
-	rec.Position = store.Position{Queue: r.q.Key, Offset: logical}
+	rec.Position = store.Position{Queue: r.q.Key, Offset: logicalOffset}
 	rec.Order = store.Order{Log: r.q.Broker.LogID, LogOffset: m.PhysicalOffset, Time: m.StoredAt}
 	r.take(&rec)
 	return nil

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // If a queue is truncated during a read, the read fails. Otherwise the offset that it had reached
 // could be mistaken for the offset of a message stored after the truncation.
 func TestTruncationDuringRead(t *testing.T) {
-	q := &queuelog.Log{}
+	q := &logical.Log{}
 	q.Offsets.Truncate(15)
 	for _, from := range []int64{10, 20} {
 		r := &reading{q: q, ctx: t.Context(), from: from, recs: make([]store.Record, 20-from)}

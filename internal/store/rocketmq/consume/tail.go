@@ -58,19 +58,19 @@ func (t *tail) init() {
 }
 
 // SetSink sets the function that receives live messages; see store.Events.
-func (c *Consumer) SetSink(sink func(batch []store.Record)) { c.tail.sink.Store(&sink) }
+func (s *Source) SetSink(sink func(batch []store.Record)) { s.tail.sink.Store(&sink) }
 
 // IsTailing reports whether the messages of a RocketMQ topic reach the sink. It takes no lock.
-func (c *Consumer) IsTailing(topic string) bool {
-	_, tailed := c.tail.tailed.Load(topic)
+func (s *Source) IsTailing(topic string) bool {
+	_, tailed := s.tail.tailed.Load(topic)
 	return tailed
 }
 
 // Next returns the logical offset just after the last message of q that was passed to the sink; see
 // store.Store.
-func (c *Consumer) Next(q store.Queue) int64 {
-	if qu := c.cluster.FindQueue(q); qu != nil {
-		return c.tail.nextOf(qu).Load()
+func (s *Source) Next(q store.Queue) int64 {
+	if qu := s.cluster.FindQueue(q); qu != nil {
+		return s.tail.nextOf(qu).Load()
 	}
 	return 0
 }
@@ -85,10 +85,10 @@ func (t *tail) nextOf(q *cluster.Queue) *atomic.Int64 {
 }
 
 // Queues returns the queues that may contain messages matching filter; see store.Store.
-func (c *Consumer) Queues(filter string) []store.Queue {
+func (s *Source) Queues(filter string) []store.Queue {
 	var all []store.Queue
-	for _, topic := range c.registry.TopicsOf(filter) {
-		if r := c.cluster.KnownTopic(topic); r != nil {
+	for _, topic := range s.registry.TopicsOf(filter) {
+		if r := s.cluster.KnownTopic(topic); r != nil {
 			for _, q := range r.Queues() {
 				if !q.Broker.HasLeft() {
 					all = append(all, q.Key)
@@ -101,48 +101,48 @@ func (c *Consumer) Queues(filter string) []store.Queue {
 
 // At returns the logical offset of the first message stored at or after the given time; see
 // store.Store.
-func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
-	q, err := c.logs.FindLog(key)
+func (s *Source) At(key store.Queue, ms int64) (int64, error) {
+	q, err := s.logs.FindLog(key)
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := c.cluster.QueryContext()
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
-	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
+	if err := s.logs.EnsureCurrent(ctx, q); err != nil {
 		return 0, err
 	}
-	at, err := c.logs.Locate(ctx, q, ms)
+	at, err := s.logs.Locate(ctx, q, ms)
 	return q.Offsets.Logical(at), err
 }
 
 // noteUnavailable logs, once per outage, that pulls from q's broker are failing.
-func (t *tail) noteUnavailable(c *Consumer, q *cluster.Queue, err error) {
+func (t *tail) noteUnavailable(source *Source, q *cluster.Queue, err error) {
 	if q.Broker.IsRetired() || cluster.IsMissing(err) { // Package cluster reports a missing topic.
 		return
 	}
 	if _, known := t.outage.LoadOrStore(q.Name.Broker, struct{}{}); !known {
-		c.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers",
+		source.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers",
 			"broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)
 	}
 }
 
 // noteRecovered logs that q's broker responds again after an outage.
-func (t *tail) noteRecovered(c *Consumer, q *cluster.Queue) {
+func (t *tail) noteRecovered(source *Source, q *cluster.Queue) {
 	if _, was := t.outage.LoadAndDelete(q.Name.Broker); was {
-		c.cluster.Log.Info("broker is responding again", "broker", q.Name.Broker)
+		source.cluster.Log.Info("broker is responding again", "broker", q.Name.Broker)
 	}
 }
 
 // Tidy saves checkpoints, evicts old records, and stops tailing topics that have no watches. It is
 // called once per second.
-func (c *Consumer) Tidy() {
+func (s *Source) Tidy() {
 	now := time.Now()
-	for _, tl := range c.tail.tailers() {
+	for _, tl := range s.tail.tailers() {
 		tl.saveCheckpoint()
 		tl.recent.tidy(now)
 	}
-	c.logs.Tidy(now)
-	c.LeaveIdle(now)
+	s.logs.Tidy(now)
+	s.LeaveIdle(now)
 }
 
 func (t *tail) tailers() []*tailer {

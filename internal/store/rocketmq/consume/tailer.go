@@ -16,20 +16,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // tailer passes the new messages of one queue to the sink. It keeps one long poll in flight, or
 // several pulls while it is behind. It keeps its offset while the broker is unavailable.
 type tailer struct {
-	c      *Consumer
-	q      *queuelog.Log
+	source *Source
+	q      *logical.Log
 	order  *ordering
 	input  *mergeInput // this queue's input in the ordering
 	across *failoverOrder
 	recent tailCache
 	delay  delay
-	next   *atomic.Int64 // see Consumer.Next
+	next   *atomic.Int64 // see Source.Next
 
 	// Store time at which to start if the queue's end offset could not be fetched, in Unix
 	// milliseconds.
@@ -41,38 +41,38 @@ type tailer struct {
 	tried     chan struct{}
 	triedOnce sync.Once // closes tried
 	// End of the queue when the tailer was created; Offset is -1 if unknown.
-	end queuelog.Checkpoint
+	end logical.Checkpoint
 	// Lowest logical offset at which a new subscription may start.
 	floor atomic.Int64
 	// Logical offset below which the sink has finished with every message that still exists.
 	finished atomic.Int64
 	// Last seen broker offset of the queue's first message; -1 if unknown.
 	oldest atomic.Int64
-	saved  atomic.Pointer[queuelog.Checkpoint] // the last checkpoint that was saved
+	saved  atomic.Pointer[logical.Checkpoint] // the last checkpoint that was saved
 
 	// The remaining fields are used only by the tailer's goroutine.
-	puller queuelog.Puller
+	puller logical.Puller
 	// The point just after the last message read; never beyond Offsets.LastRead.
-	checkpoint queuelog.Checkpoint
+	checkpoint logical.Checkpoint
 	decoder    *codec.Decoder
-	duplicates queuelog.Duplicates
+	duplicates logical.Duplicates
 	indexed    []index.Record // index records of the response being processed
 	physical   []int64        // physical offsets of the messages being delivered
 	// End offsets of other queues that were fetched after those messages; see failoverOrder.
 	ends map[*cluster.Queue]int64
 }
 
-func (c *Consumer) newTailer(q *queuelog.Log, since int64, order *ordering, across *failoverOrder) *tailer {
+func (s *Source) newTailer(q *logical.Log, since int64, order *ordering, across *failoverOrder) *tailer {
 	f := &tailer{
-		c: c, q: q, order: order, input: order.join(q.Queue), next: c.tail.nextOf(q.Queue), since: since,
-		end: queuelog.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: c.GetDecoder(),
+		source: s, q: q, order: order, input: order.join(q.Queue), next: s.tail.nextOf(q.Queue), since: since,
+		end: logical.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: s.GetDecoder(),
 	}
 	f.across, f.ends = across, map[*cluster.Queue]int64{}
 	across.join(f.input)
-	f.recent.total, f.recent.limit, f.recent.pressure = &c.tail.recent, c.opts.MaxRecentBytes, c.opts.Pressure
-	f.puller = c.logs.NewPuller(q, 0)
+	f.recent.total, f.recent.limit, f.recent.pressure = &s.tail.recent, s.opts.MaxRecentBytes, s.opts.Pressure
+	f.puller = s.logs.NewPuller(q, 0)
 	f.puller.Overdue = f.input.overdue
-	f.duplicates = queuelog.Duplicates{L: c.logs, Q: q}
+	f.duplicates = logical.Duplicates{L: s.logs, Q: q}
 	f.oldest.Store(-1)
 	return f
 }
@@ -89,7 +89,7 @@ func (f *tailer) hasBegun() bool {
 
 // fetchEnd sets f.end to the current end of the queue, as reported by its broker.
 func (f *tailer) fetchEnd(ctx context.Context) error {
-	end, err := f.c.logs.ReadEnd(ctx, f.q)
+	end, err := f.source.logs.ReadEnd(ctx, f.q)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (f *tailer) raiseFloor(end int64) {
 
 // noteUnavailable records that the queue's broker does not respond.
 func (f *tailer) noteUnavailable(err error) {
-	f.c.tail.noteUnavailable(f.c, f.q.Queue, err)
+	f.source.tail.noteUnavailable(f.source, f.q.Queue, err)
 	f.triedOnce.Do(func() { close(f.tried) })
 }
 
@@ -127,10 +127,10 @@ func (f *tailer) beginBefore(ctx context.Context, since int64) {
 // beginSince starts the tailer at the first message stored at or after f.since, less a margin for
 // clock skew.
 func (f *tailer) beginSince(ctx context.Context) error {
-	if err := f.c.logs.EnsureCurrent(ctx, f.q); err != nil {
+	if err := f.source.logs.EnsureCurrent(ctx, f.q); err != nil {
 		return err
 	}
-	at, err := f.c.logs.FindByTime(ctx, f.q, f.since-store.ClockSkew)
+	at, err := f.source.logs.FindByTime(ctx, f.q, f.since-store.ClockSkew)
 	if err != nil {
 		return err
 	}
@@ -144,18 +144,18 @@ func (f *tailer) beginSince(ctx context.Context) error {
 
 // anchorAt returns the checkpoint at a broker offset and records it as read, so that this node will
 // detect a later truncation below it.
-func (f *tailer) anchorAt(ctx context.Context, offset int64) (queuelog.Checkpoint, error) {
+func (f *tailer) anchorAt(ctx context.Context, offset int64) (logical.Checkpoint, error) {
 	f.puller.Epoch = f.q.Offsets.Epoch()
-	cp, err := f.c.logs.CheckpointAt(ctx, f.q, offset)
+	cp, err := f.source.logs.CheckpointAt(ctx, f.q, offset)
 	if err == nil && !f.raise(&cp) {
-		err = queuelog.ErrOffsetsChanged
+		err = logical.ErrOffsetsChanged
 	}
 	return cp, err
 }
 
 // beginAt starts the tailer at a checkpoint returned by anchorAt. If the queue has since been
 // truncated below the checkpoint, it starts at the truncation point.
-func (f *tailer) beginAt(at queuelog.Checkpoint) {
+func (f *tailer) beginAt(at logical.Checkpoint) {
 	f.checkpoint = at
 	f.restart()
 	f.next.Store(max(f.next.Load(), f.q.Offsets.Logical(f.checkpoint.Offset)))
@@ -171,7 +171,7 @@ func (f *tailer) run(ctx context.Context) {
 		if !f.hasBegun() {
 			err = f.beginSince(ctx)
 		} else {
-			err = f.c.verifyIndex(f.q)
+			err = f.source.verifyIndex(f.q)
 			if err == nil {
 				err = f.pollOnce(ctx)
 			}
@@ -201,21 +201,21 @@ func (f *tailer) restart() {
 
 // raise records that this node has read up to the given checkpoint. It returns false if the queue
 // was truncated in the meantime.
-func (f *tailer) raise(at *queuelog.Checkpoint) bool {
+func (f *tailer) raise(at *logical.Checkpoint) bool {
 	return f.q.Offsets.Raise(at, f.puller.Epoch)
 }
 
 // pollOnce waits for one pull response and processes it.
 func (f *tailer) pollOnce(ctx context.Context) error {
 	res, err := f.puller.Pull(ctx, cluster.LongPollTimeout)
-	if errors.Is(err, queuelog.ErrOffsetsChanged) {
+	if errors.Is(err, logical.ErrOffsetsChanged) {
 		f.restart()
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	f.c.tail.noteRecovered(f.c, f.q.Queue)
+	f.source.tail.noteRecovered(f.source, f.q.Queue)
 	f.oldest.Store(res.MinOffset)
 	f.delay.noteEnd(time.Now(), res.MaxOffset)
 	f.adopt()
@@ -236,12 +236,12 @@ func (f *tailer) pollOnce(ctx context.Context) error {
 // truncation whose note was read on a newer connection than the last pull response, and leaves it
 // for compare to detect.
 func (f *tailer) adopt() {
-	f.c.logs.AdoptKnown(f.q)
+	f.source.logs.AdoptKnown(f.q)
 }
 
 // compare checks whether and where the queue was truncated, and resumes reading accordingly.
 func (f *tailer) compare(ctx context.Context) error {
-	err := f.c.logs.Compare(ctx, f.q)
+	err := f.source.logs.Compare(ctx, f.q)
 	if err == nil {
 		f.restart()
 	}
@@ -251,12 +251,12 @@ func (f *tailer) compare(ctx context.Context) error {
 // skipTo skips the messages below a broker offset, because they no longer exist.
 func (f *tailer) skipTo(offset int64) {
 	if gone := offset - f.checkpoint.Offset; gone > 0 {
-		f.c.stats.Expired.Add(gone)
-		f.c.cluster.Log.Warn("RocketMQ deleted messages before this node read them",
+		f.source.stats.Expired.Add(gone)
+		f.source.cluster.Log.Warn("RocketMQ deleted messages before this node read them",
 			"topic", f.q.Name.Topic, "broker", f.q.Name.Broker, "queue", f.q.Name.ID, "offsets", gone,
 			"hint", "raise fileReservedTime on the brokers, or find out why this node fell behind")
-		f.checkpoint = queuelog.Checkpoint{Offset: offset}
-		f.raise(&queuelog.Checkpoint{Offset: offset})
+		f.checkpoint = logical.Checkpoint{Offset: offset}
+		f.raise(&logical.Checkpoint{Offset: offset})
 	}
 	f.restart()
 }
@@ -291,7 +291,7 @@ func (f *tailer) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		f.skipTo(res.NextOffset)
 		return nil
 	}
-	next := queuelog.CheckpointAfter(&last)
+	next := logical.CheckpointAfter(&last)
 	first, to := f.q.Offsets.Logical(from), f.q.Offsets.Logical(end-1)+1
 	// This check must come after the last offset translation, to detect a concurrent truncation.
 	if !f.raise(&next) {
@@ -301,7 +301,7 @@ func (f *tailer) handleMessages(ctx context.Context, res *remoting.PullResult) e
 	f.checkpoint = next
 	res.NextOffset = end
 	f.duplicates.Share()
-	f.c.index.Load().TryAdd(f.q.Key, index.Range{From: first, To: to}, f.indexed)
+	f.source.index.Load().TryAdd(f.q.Key, index.Range{From: first, To: to}, f.indexed)
 	f.deliverInOrder(ctx, recs, first, to, int64(len(res.Body)+cap(recs)*int(unsafe.Sizeof(store.Record{}))))
 	f.puller.Advance(res, n)
 	return nil
@@ -343,31 +343,31 @@ func (f *tailer) notePending(recs []store.Record, physical []int64) {
 
 // readRecord converts m into a record for the sink. ok is false if m must not be delivered.
 func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.Record, ok bool, err error) {
-	f.c.stats.Read.Add(1)
+	f.source.stats.Read.Add(1)
 	st, err := f.decoder.Decode(m)
 	f.duplicates.Observe(&st, m.QueueOffset, m.StoreTimestamp)
 	if err != nil {
-		f.c.stats.Unreadable.Add(1)
-		f.c.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients",
+		f.source.stats.Unreadable.Add(1)
+		f.source.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients",
 			"topic", f.q.Name.Topic, "broker", f.q.Name.Broker,
 			"queue", f.q.Name.ID, "offset", m.QueueOffset, "err", err)
 		return rec, false, nil
 	}
 	if !st.FromNode {
-		f.c.stats.Foreign.Add(1)
+		f.source.stats.Foreign.Add(1)
 		f.q.NoteOtherWriters()
 	} else if f.q.IsMisplaced(st.Record.Topic) {
-		f.across.misplacedAt.Store(f.c.now())
+		f.across.misplacedAt.Store(f.source.now())
 	}
-	if strings.HasSuffix(st.Record.Topic, "/") && !f.c.trailingSlashes.Load() {
-		f.c.trailingSlashes.Store(true)
+	if strings.HasSuffix(st.Record.Topic, "/") && !f.source.trailingSlashes.Load() {
+		f.source.trailingSlashes.Store(true)
 	}
 	duplicate, err := f.duplicates.IsDuplicate(ctx, &st, m.QueueOffset)
 	if err != nil {
 		return rec, false, err
 	}
 	if duplicate {
-		f.c.stats.Duplicates.Add(1)
+		f.source.stats.Duplicates.Add(1)
 		return rec, false, nil
 	}
 	st.Record.Position = store.Position{Queue: f.q.Key, Offset: f.q.Offsets.Logical(m.QueueOffset)}
@@ -380,7 +380,7 @@ func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.
 func (f *tailer) deliver(recs []store.Record, from, to, bytes int64) {
 	f.recent.add(from, to, recs, bytes, time.Now())
 	f.next.Store(to)
-	if sink := f.c.tail.sink.Load(); sink != nil && len(recs) > 0 {
+	if sink := f.source.tail.sink.Load(); sink != nil && len(recs) > 0 {
 		(*sink)(recs)
 	}
 }
@@ -390,6 +390,6 @@ func (f *tailer) deliver(recs []store.Record, from, to, bytes int64) {
 func (f *tailer) saveCheckpoint() {
 	last := f.q.Offsets.LastRead()
 	if last != nil && f.saved.Swap(last) != last {
-		f.c.logs.SaveCheckpoint(f.q, *last)
+		f.source.logs.SaveCheckpoint(f.q, *last)
 	}
 }

@@ -14,23 +14,23 @@ import (
 )
 
 // Watch starts tailing the topics that may contain messages matching filter; see store.Store.
-func (c *Consumer) Watch(filter string) ([]store.Position, error) {
+func (s *Source) Watch(filter string) ([]store.Position, error) {
 	if filter == store.P2P {
-		return c.watchP2P(), nil
+		return s.watchP2P(), nil
 	}
-	wildcardSince := c.tail.countWatch(filter, 1, c.now())
-	v, err := c.tailAll(c.registry.TopicsOf(filter), wildcardSince)
+	wildcardSince := s.tail.countWatch(filter, 1, s.now())
+	v, err := s.tailAll(s.registry.TopicsOf(filter), wildcardSince)
 	if err != nil {
-		c.Unwatch(filter)
+		s.Unwatch(filter)
 		return nil, err
 	}
 	return v, nil
 }
 
 // Unwatch undoes one call to Watch.
-func (c *Consumer) Unwatch(filter string) {
+func (s *Source) Unwatch(filter string) {
 	if filter != store.P2P {
-		c.tail.countWatch(filter, -1, 0)
+		s.tail.countWatch(filter, -1, 0)
 	}
 }
 
@@ -60,14 +60,14 @@ func (t *tail) countWatch(filter string, delta int, now int64) (wildcardSince in
 
 // isWatchedLocked reports whether any watched filter may match messages in the RocketMQ topic. The
 // caller must hold tail.mu.
-func (c *Consumer) isWatchedLocked(topic string) bool {
-	t := &c.tail
-	return t.wildcardWatches > 0 || t.literalWatches[topic] > 0 || (topic == c.opts.DefaultTopic && len(t.literalWatches) > 0)
+func (s *Source) isWatchedLocked(topic string) bool {
+	t := &s.tail
+	return t.wildcardWatches > 0 || t.literalWatches[topic] > 0 || (topic == s.opts.DefaultTopic && len(t.literalWatches) > 0)
 }
 
 // tailAll starts tailing the topics, and returns the start positions of the queues that are
 // reachable. wildcardSince is the result of countWatch.
-func (c *Consumer) tailAll(topics []string, wildcardSince int64) ([]store.Position, error) {
+func (s *Source) tailAll(topics []string, wildcardSince int64) ([]store.Position, error) {
 	const concurrency = 16
 	var (
 		wg   sync.WaitGroup
@@ -77,7 +77,7 @@ func (c *Consumer) tailAll(topics []string, wildcardSince int64) ([]store.Positi
 		slot = make(chan struct{}, concurrency)
 	)
 	one := func(topic string) {
-		begun, err := c.tailTopic(topic, c.now(), wildcardSince)
+		begun, err := s.tailTopic(topic, s.now(), wildcardSince)
 		mu.Lock()
 		defer mu.Unlock()
 		v = append(v, begun...)
@@ -101,28 +101,28 @@ func (c *Consumer) tailAll(topics []string, wildcardSince int64) ([]store.Positi
 // tailTopic makes sure that a topic is tailed, starting no later than this call, and returns the
 // start positions. If the end of a queue cannot be fetched, its tailer starts at the store time
 // given by the since argument, in Unix milliseconds.
-func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.Position, error) {
-	f, created := c.tail.getOrAddTopic(c, topic, since)
+func (s *Source) tailTopic(topic string, since, wildcardSince int64) ([]store.Position, error) {
+	f, created := s.tail.getOrAddTopic(s, topic, since)
 	if f == nil {
 		return nil, store.ErrClosed
 	}
 	if created {
-		f.err = c.setUpTopic(f, wildcardSince)
+		f.err = s.setUpTopic(f, wildcardSince)
 		if f.err != nil {
-			c.tail.removeTopic(c, f)
+			s.tail.removeTopic(s, f)
 		}
 		close(f.ready)
 	}
 	select {
 	case <-f.ready:
-	case <-c.cluster.Context.Done():
+	case <-s.cluster.Context.Done():
 		return nil, store.ErrClosed
 	}
 	if f.err != nil {
 		return nil, f.err
 	}
 	if !created {
-		c.beginNew(f)
+		s.beginNew(f)
 	}
 	return f.positions(), nil
 }
@@ -130,13 +130,13 @@ func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.
 // beginNew waits until the tailers of new queues have begun, except on unresponsive brokers.
 // Otherwise a client that subscribes to a new topic would receive older messages as if they were
 // new.
-func (c *Consumer) beginNew(f *topicTail) {
-	c.tailKnownQueues(f)
+func (s *Source) beginNew(f *topicTail) {
+	s.tailKnownQueues(f)
 	starting := f.findBeginning()
 	if len(starting) == 0 {
 		return
 	}
-	ctx, cancel := c.cluster.QueryContext()
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
 	forEachTailer(starting, func(tl *tailer) {
 		select {
@@ -148,7 +148,7 @@ func (c *Consumer) beginNew(f *topicTail) {
 		}
 		// The tailer starts at an earlier offset to serve the existing watches, but the new watch
 		// must start at the end of the queue.
-		if end, err := c.logs.FindEnd(ctx, tl.q); err == nil {
+		if end, err := s.logs.FindEnd(ctx, tl.q); err == nil {
 			tl.raiseFloor(end)
 		}
 	})
@@ -169,7 +169,7 @@ func (f *topicTail) findBeginning() (starting []*tailer) {
 }
 
 // getOrAddTopic returns the topicTail of a topic. If created is true, the caller must set it up.
-func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTail, created bool) {
+func (t *tail) getOrAddTopic(source *Source, topic string, since int64) (f *topicTail, created bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -182,7 +182,7 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 	f = &topicTail{
 		topic: topic, since: since, ready: make(chan struct{}), tailers: map[store.Queue]*tailer{}, orders: map[*cluster.Broker]*ordering{},
 	}
-	f.ctx, f.stop = context.WithCancel(c.cluster.Context)
+	f.ctx, f.stop = context.WithCancel(source.cluster.Context)
 	f.previous = t.stopped[topic]
 	delete(t.stopped, topic)
 	t.topics[topic] = f
@@ -191,16 +191,16 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 }
 
 // removeTopic stops tailing a topic.
-func (t *tail) removeTopic(c *Consumer, f *topicTail) {
+func (t *tail) removeTopic(source *Source, f *topicTail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.topics[f.topic] == f {
-		t.stopLocked(c, f)
+		t.stopLocked(source, f)
 	}
 }
 
 // stopLocked stops the tailers of a topic, and remembers them until they have finished.
-func (t *tail) stopLocked(c *Consumer, f *topicTail) {
+func (t *tail) stopLocked(source *Source, f *topicTail) {
 	delete(t.topics, f.topic)
 	t.tailed.Delete(f.topic)
 	f.stop()
@@ -208,7 +208,7 @@ func (t *tail) stopLocked(c *Consumer, f *topicTail) {
 		return
 	}
 	t.stopped[f.topic] = f
-	c.cluster.Tasks.Go(func() {
+	source.cluster.Tasks.Go(func() {
 		<-f.ready // by then, its own predecessor has finished
 		f.awaitTailers()
 		t.mu.Lock()
@@ -246,43 +246,43 @@ const discoveryTime = 30 * time.Second
 // Existing filters with a leading wildcard may have missed messages because this node did not know
 // of the topic. In that case the tailers start earlier, at the store time wildcardSince. The new
 // subscription still receives only messages published after it was made.
-func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
+func (s *Source) setUpTopic(f *topicTail, wildcardSince int64) error {
 	f.awaitPrevious()
-	ctx, cancel := c.cluster.QueryContext()
+	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
-	r, err := c.cluster.FetchTopic(ctx, f.topic)
+	r, err := s.cluster.FetchTopic(ctx, f.topic)
 	switch {
 	case err == nil:
 	case errors.Is(err, remoting.ErrTopicNotExist):
 		return nil // RouteChanged starts the tailers once the topic exists.
 	default:
-		r = c.cluster.KnownTopic(f.topic)
+		r = s.cluster.KnownTopic(f.topic)
 		if r == nil {
 			return errors.Join(store.ErrUnavailable, err)
 		}
 	}
-	fresh := c.fetchEnds(ctx, f, r.Queues())
+	fresh := s.fetchEnds(ctx, f, r.Queues())
 	if wildcardSince > 0 {
 		// Check the registry after fetching the end offsets. If the topic is still unregistered at
 		// this point, only an application can have written a message below those offsets.
-		if !c.registry.IsRegistered(ctx, f.topic) {
+		if !s.registry.IsRegistered(ctx, f.topic) {
 			wildcardSince = max(wildcardSince, f.since-discoveryTime.Milliseconds())
 		}
 		forEachTailer(fresh, func(tl *tailer) { tl.beginBefore(ctx, wildcardSince) })
 	} else {
 		forEachTailer(fresh, func(tl *tailer) { tl.beginAt(tl.end) })
 	}
-	f.startTailers(c)
-	c.cluster.Tasks.Go(func() { c.registry.RegisterSubscribed(f.topic) })
+	f.startTailers(s)
+	s.cluster.Tasks.Go(func() { s.registry.RegisterSubscribed(f.topic) })
 	return nil
 }
 
 // fetchEnds creates the tailers for the queues, and returns those whose end offset could be
 // fetched. The others keep retrying on their own.
-func (c *Consumer) fetchEnds(ctx context.Context, f *topicTail, queues []*cluster.Queue) (known []*tailer) {
+func (s *Source) fetchEnds(ctx context.Context, f *topicTail, queues []*cluster.Queue) (known []*tailer) {
 	var all []*tailer
 	for _, q := range queues {
-		if tl := f.addTailer(c, q); tl != nil {
+		if tl := f.addTailer(s, q); tl != nil {
 			all = append(all, tl)
 		}
 	}
@@ -304,29 +304,29 @@ func forEachTailer(all []*tailer, f func(*tailer)) {
 }
 
 // addTailer creates the tailer of q. It returns nil if q already has one.
-func (f *topicTail) addTailer(c *Consumer, q *cluster.Queue) *tailer {
+func (f *topicTail) addTailer(source *Source, q *cluster.Queue) *tailer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.tailers[q.Key] != nil {
 		return nil
 	}
 	if f.orders[q.Broker] == nil {
-		f.orders[q.Broker] = newOrdering(c, q.Spread)
+		f.orders[q.Broker] = newOrdering(source, q.Spread)
 	}
-	tl := c.newTailer(c.logs.LogOf(q), f.since, f.orders[q.Broker], &f.across)
+	tl := source.newTailer(source.logs.LogOf(q), f.since, f.orders[q.Broker], &f.across)
 	f.tailers[q.Key] = tl
 	return tl
 }
 
 // startTailers starts the tailers that are not running yet.
-func (f *topicTail) startTailers(c *Consumer) {
+func (f *topicTail) startTailers(source *Source) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, tl := range f.tailers {
 		if !tl.started && f.ctx.Err() == nil {
 			tl.started = true
 			f.running.Add(1)
-			c.cluster.Tasks.Go(func() {
+			source.cluster.Tasks.Go(func() {
 				defer f.running.Done()
 				tl.run(f.ctx)
 			})
@@ -343,7 +343,8 @@ func (f *topicTail) positions() []store.Position {
 	v := make([]store.Position, 0, len(f.tailers))
 	for _, tl := range f.tailers {
 		if tl.hasBegun() {
-			v = append(v, store.Position{Queue: tl.q.Key, Offset: max(tl.next.Load(), tl.floor.Load(), tl.c.opts.NotifiedUpTo(tl.q.Queue))})
+			next := max(tl.next.Load(), tl.floor.Load(), tl.source.opts.NotifiedUpTo(tl.q.Queue))
+			v = append(v, store.Position{Queue: tl.q.Key, Offset: next})
 		}
 	}
 	return v
@@ -351,50 +352,50 @@ func (f *topicTail) positions() []store.Position {
 
 // RouteChanged starts tailing the new queues of a topic. If the topic is not being tailed yet,
 // RouteChanged starts tailing it only if some watched filter has a leading wildcard.
-func (c *Consumer) RouteChanged(topic string) {
-	t := &c.tail
+func (s *Source) RouteChanged(topic string) {
+	t := &s.tail
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	since := t.wildcardSince
 	switch f := t.topics[topic]; {
 	case t.closed:
 	case f != nil:
-		c.cluster.Tasks.Go(func() { c.tailNewQueues(f) })
+		s.cluster.Tasks.Go(func() { s.tailNewQueues(f) })
 	case t.wildcardWatches > 0:
-		c.cluster.Tasks.Go(func() { c.tailDiscovered(topic, since) })
+		s.cluster.Tasks.Go(func() { s.tailDiscovered(topic, since) })
 	}
 }
 
 // tailNewQueues starts tailing the queues that were added to the topic after tailing began. The new
 // tailers start at the store time f.since, because a queue may have received messages before this
 // node fetched the new route.
-func (c *Consumer) tailNewQueues(f *topicTail) {
+func (s *Source) tailNewQueues(f *topicTail) {
 	select {
 	case <-f.ready:
 	case <-f.ctx.Done():
 		return
 	}
 	if f.err == nil {
-		c.tailKnownQueues(f)
+		s.tailKnownQueues(f)
 	}
 }
 
 // tailKnownQueues makes sure that all known queues of f's topic are being tailed.
-func (c *Consumer) tailKnownQueues(f *topicTail) {
-	r := c.cluster.KnownTopic(f.topic)
+func (s *Source) tailKnownQueues(f *topicTail) {
+	r := s.cluster.KnownTopic(f.topic)
 	if r == nil {
 		return
 	}
 	for _, q := range r.Queues() {
-		f.addTailer(c, q)
+		f.addTailer(s, q)
 	}
-	f.startTailers(c)
+	f.startTailers(s)
 }
 
 // tailDiscovered starts tailing a topic that was created or discovered while filters with a leading
 // wildcard were being watched.
-func (c *Consumer) tailDiscovered(topic string, since int64) {
-	f, created := c.tail.getOrAddTopic(c, topic, since)
+func (s *Source) tailDiscovered(topic string, since int64) {
+	f, created := s.tail.getOrAddTopic(s, topic, since)
 	if f == nil {
 		return
 	}
@@ -402,7 +403,7 @@ func (c *Consumer) tailDiscovered(topic string, since int64) {
 		f.awaitPrevious()
 		close(f.ready)
 	}
-	c.tailNewQueues(f)
+	s.tailNewQueues(f)
 }
 
 // close stops all tailers. Their goroutines save a checkpoint before they exit.

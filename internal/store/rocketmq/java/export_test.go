@@ -55,14 +55,14 @@ func (p *Proxies) SelectQueue(topic string) (*cluster.Queue, error) {
 }
 
 // HasTrailingSlashes reports whether the node has read a message whose topic ends in a slash.
-func (p *Proxies) HasTrailingSlashes() bool { return p.consumer.HasTrailingSlashes() }
+func (p *Proxies) HasTrailingSlashes() bool { return p.source.HasTrailingSlashes() }
 
 // Watched returns the watched first-level topics in sorted order. It first ends the linger period
 // of the other topics.
 func (p *Proxies) Watched() []string {
-	p.consumer.LeaveIdle(time.Now())
-	p.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
-	all := p.consumer.Subscribed()
+	p.source.LeaveIdle(time.Now())
+	p.source.LeaveIdle(time.Now().Add(2 * consume.Linger))
+	all := p.source.Subscribed()
 	slices.Sort(all)
 	return all
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // While LMQs are being written, a client may reconnect to a Java proxy at any time, and the Java
@@ -155,7 +155,7 @@ func (p *Proxies) moveSession(one *departure) {
 // moveOnEachBroker moves the offset of one LMQ on each broker to the value that the find callback
 // returns for that broker.
 func (p *Proxies) moveOnEachBroker(
-	ctx context.Context, one *departure, lists [][]*queuelog.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error),
+	ctx context.Context, one *departure, lists [][]*logical.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error),
 ) {
 	for _, queues := range lists {
 		b := queues[0].Broker
@@ -272,11 +272,11 @@ func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef
 		return to, nil
 	}
 	left := lmqPageSize
-	if p.consumer.HasTrailingSlashes() {
+	if p.source.HasTrailingSlashes() {
 		left *= maxScanPages
 	}
-	d := p.consumer.GetDecoder()
-	defer p.consumer.PutDecoder(d)
+	d := p.source.GetDecoder()
+	defer p.source.PutDecoder(d)
 	first := to
 	err := p.eachEntry(ctx, l, from, to, func(at int64, m *message.Message) error {
 		if !topic.Match(filter, d.TopicOf(m)) {
@@ -354,7 +354,7 @@ func (p *Proxies) positionOf(b *cluster.Broker, m *message.Message) (store.Posit
 func (p *Proxies) findOldestUnfinished(ctx context.Context, one *departure, b *cluster.Broker) (oldest int64, err error) {
 	unfinished := slices.Clone(one.open)
 	for _, at := range one.cursor {
-		if at.Offset < p.consumer.Next(at.Queue) {
+		if at.Offset < p.source.Next(at.Queue) {
 			unfinished = append(unfinished, at)
 		}
 	}
@@ -392,7 +392,7 @@ func (p *Proxies) findEntrySince(ctx context.Context, l lmqRef, ms int64) (int64
 	if err != nil {
 		return 0, err
 	}
-	return queuelog.FirstSince(ms, first, near, func(at int64) (remoting.PullResult, error) {
+	return logical.FirstSince(ms, first, near, func(at int64) (remoting.PullResult, error) {
 		return p.client.PullSync(ctx, l.b.Addr(), &remoting.PullRequest{Group: p.cluster.Group(), Topic: l.name, Offset: at, MaxMsgs: 2})
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // For each of its filters, a Java proxy client has an offset in the filter's LMQ on each broker.
@@ -53,7 +53,7 @@ func (p *Proxies) FindMissed(client, filter string) []store.Position {
 	if !ok {
 		return nil
 	}
-	return p.queryBrokers(client, p.findLogs(filter), func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
+	return p.queryBrokers(client, p.findLogs(filter), func(ctx context.Context, queues []*logical.Log) ([]store.Position, error) {
 		return p.findMissedOn(ctx, queues, group, lmq)
 	})
 }
@@ -62,10 +62,10 @@ func (p *Proxies) FindMissed(client, filter string) []store.Position {
 // and returns the combined positions. lists holds the relevant queues, grouped by broker. Partial
 // results from a broker that fails are included.
 func (p *Proxies) queryBrokers(
-	client string, lists [][]*queuelog.Log, query func(context.Context, []*queuelog.Log) ([]store.Position, error),
+	client string, lists [][]*logical.Log, query func(context.Context, []*logical.Log) ([]store.Position, error),
 ) (all []store.Position) {
 	now := time.Now()
-	lists = slices.DeleteFunc(lists, func(queues []*queuelog.Log) bool { return !p.stateOf(queues[0].Broker).mayQuery(now) })
+	lists = slices.DeleteFunc(lists, func(queues []*logical.Log) bool { return !p.stateOf(queues[0].Broker).mayQuery(now) })
 	// This is the common case and must be cheap: every new session gets here, and most brokers have
 	// no LMQs.
 	if len(lists) == 0 {
@@ -74,7 +74,7 @@ func (p *Proxies) queryBrokers(
 	ctx, cancel := context.WithTimeout(p.ctx, missedTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	cluster.ForEachParallel(lists, func(queues []*queuelog.Log) {
+	cluster.ForEachParallel(lists, func(queues []*logical.Log) {
 		b := queues[0].Broker
 		found, err := query(ctx, queues)
 		p.noteResult(b, client, err)
@@ -111,9 +111,9 @@ func lmqOf(client, filter string) (group, lmq string, ok bool) {
 }
 
 // findLogs returns the queues that may contain messages matching filter, grouped by broker.
-func (p *Proxies) findLogs(filter string) [][]*queuelog.Log {
-	var all []*queuelog.Log
-	for _, key := range p.consumer.Queues(filter) {
+func (p *Proxies) findLogs(filter string) [][]*logical.Log {
+	var all []*logical.Log
+	for _, key := range p.source.Queues(filter) {
 		// The default topic contains nothing for Java proxies.
 		if q := p.logs.KnownLog(key); q != nil && q.Name.Topic != p.opts.DefaultTopic {
 			all = append(all, q)
@@ -123,9 +123,9 @@ func (p *Proxies) findLogs(filter string) [][]*queuelog.Log {
 }
 
 // groupByBroker groups queues by their broker.
-func groupByBroker(all []*queuelog.Log) (lists [][]*queuelog.Log) {
+func groupByBroker(all []*logical.Log) (lists [][]*logical.Log) {
 	for _, q := range all {
-		i := slices.IndexFunc(lists, func(list []*queuelog.Log) bool { return list[0].Broker == q.Broker })
+		i := slices.IndexFunc(lists, func(list []*logical.Log) bool { return list[0].Broker == q.Broker })
 		if i < 0 {
 			i, lists = len(lists), append(lists, nil)
 		}
@@ -136,13 +136,13 @@ func groupByBroker(all []*queuelog.Log) (lists [][]*queuelog.Log) {
 
 // findMissedOn implements FindMissed for one broker. After an error it returns the positions found
 // so far.
-func (p *Proxies) findMissedOn(ctx context.Context, queues []*queuelog.Log, group, lmq string) ([]store.Position, error) {
+func (p *Proxies) findMissedOn(ctx context.Context, queues []*logical.Log, group, lmq string) ([]store.Position, error) {
 	b := queues[0].Broker
 	at, hasOffset, err := p.readOffset(ctx, b, group, lmq)
 	if err != nil || !hasOffset {
 		return nil, err
 	}
-	w := missedWalk{p: p, b: b, lmq: lmq, unseen: map[store.Queue]*queuelog.Log{}}
+	w := missedWalk{p: p, b: b, lmq: lmq, unseen: map[store.Queue]*logical.Log{}}
 	for _, q := range queues {
 		w.unseen[q.Key] = q
 	}
@@ -156,7 +156,7 @@ func (p *Proxies) findMissedOn(ctx context.Context, queues []*queuelog.Log, grou
 // addLostEntries compensates for a broker that may have lost LMQ entries. It moves the start
 // position in each queue back to the store time of the last entry that the client received, unless
 // the position is already earlier. That entry is the one just before the given LMQ offset.
-func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log, at int64) error {
+func (w *missedWalk) addLostEntries(ctx context.Context, queues []*logical.Log, at int64) error {
 	if len(queues) > maxSearchedQueues {
 		return nil
 	}
@@ -218,7 +218,7 @@ type missedWalk struct {
 	p      *Proxies
 	b      *cluster.Broker
 	lmq    string
-	unseen map[store.Queue]*queuelog.Log // queues that have not been seen yet
+	unseen map[store.Queue]*logical.Log // queues that have not been seen yet
 
 	found    []store.Position
 	examined int

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
@@ -23,8 +23,8 @@ type Proxies struct {
 	opts     Options
 	cluster  *cluster.Cluster
 	registry *registry.Registry
-	logs     *queuelog.Logs
-	consumer *consume.Consumer
+	logs     *logical.Logs
+	source   *consume.Source
 	client   *remoting.Client
 	log      *throttle.Logger
 	stats    *Stats
@@ -61,8 +61,8 @@ type Options struct {
 	Settings
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
-	Logs     *queuelog.Logs
-	Consumer *consume.Consumer
+	Logs     *logical.Logs
+	Source   *consume.Source
 	Stats    *Stats
 
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. It may
@@ -91,7 +91,7 @@ func New(o Options) *Proxies {
 	}
 	c := o.Cluster
 	p := &Proxies{
-		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, consumer: o.Consumer, client: c.Client, log: c.Log,
+		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, source: o.Source, client: c.Client, log: c.Log,
 		stats: o.Stats, ctx: c.Context,
 	}
 	p.written.limit, p.moved.limit = o.MaxLMQs, o.MaxLMQs

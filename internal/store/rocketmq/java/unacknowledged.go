@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // maxRetries is the maximum number of unacknowledged messages that are redelivered to a client that
@@ -25,7 +25,7 @@ func (p *Proxies) FindUnacknowledged(client string) []store.Position {
 		return nil
 	}
 	return p.queryBrokers(client, groupByBroker(p.logs.LogsOf(r)),
-		func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
+		func(ctx context.Context, queues []*logical.Log) ([]store.Position, error) {
 			return p.findUnacknowledgedOn(ctx, queues[0].Broker, group, lmq)
 		})
 }

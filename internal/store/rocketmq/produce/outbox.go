@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // Outbox holds the messages that are waiting to be appended to one queue. One batch is in flight at
@@ -23,7 +23,7 @@ import (
 // outbox, can start additional batches. Producer.budget bounds the size of those batches.
 type Outbox struct {
 	producer *Producer
-	Log      *queuelog.Log
+	Log      *logical.Log
 	window   *dispatchWindow // dispatch window of the queue's broker
 
 	mu       sync.Mutex

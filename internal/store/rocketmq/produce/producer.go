@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // Producer sends messages to RocketMQ. Publishers can block on three limits: the budget of bytes
@@ -22,7 +22,7 @@ import (
 type Producer struct {
 	opts    Options
 	cluster *cluster.Cluster
-	logs    *queuelog.Logs
+	logs    *logical.Logs
 	stats   *Stats
 	// Reference point for all deadlines, so that they are independent of the wall clock; see
 	// Elapsed.
@@ -47,7 +47,7 @@ type Producer struct {
 // Options configures a Producer.
 type Options struct {
 	Cluster   *cluster.Cluster
-	Logs      *queuelog.Logs
+	Logs      *logical.Logs
 	Stats     *Stats
 	IDs       *message.IDs
 	Node      string // random ID of this process run, stored in every message

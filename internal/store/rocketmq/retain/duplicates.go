@@ -7,12 +7,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // originalFinder finds the originals of messages that this node has resent to one queue. Even if a
 // resend is acknowledged, an earlier attempt may have been stored before it, in which case readers
-// drop the resend (see package queuelog). The record of a retained message must therefore hold the
+// drop the resend (see package logical). The record of a retained message must therefore hold the
 // position of the original. A single goroutine handles the searches in order, and runs only while
 // searches are waiting. The zero value is ready to use.
 type originalFinder struct {
@@ -30,7 +30,7 @@ type ackedResend struct {
 }
 
 // finderOf returns the originalFinder of a queue.
-func (l *Messages) finderOf(q *queuelog.Log) *originalFinder {
+func (l *Messages) finderOf(q *logical.Log) *originalFinder {
 	if d := l.finders.Find(q.Number); d != nil {
 		return d
 	}
@@ -55,8 +55,8 @@ func (l *Messages) findOriginal(c ackedResend) {
 }
 
 // findOriginals processes the waiting searches until none is left.
-func (l *Messages) findOriginals(q *queuelog.Log, d *originalFinder) {
-	finder := queuelog.Duplicates{L: l.logs, Q: q}
+func (l *Messages) findOriginals(q *logical.Log, d *originalFinder) {
+	finder := logical.Duplicates{L: l.logs, Q: q}
 	for {
 		c, ok := d.takeNext()
 		if !ok {

@@ -15,10 +15,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -28,7 +28,7 @@ type Messages struct {
 	opts     Options
 	cluster  *cluster.Cluster
 	registry *registry.Registry
-	logs     *queuelog.Logs
+	logs     *logical.Logs
 	producer *produce.Producer
 	log      *throttle.Logger
 	ctx      context.Context // canceled when the store closes
@@ -57,7 +57,7 @@ type Options struct {
 	Limits
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
-	Logs     *queuelog.Logs
+	Logs     *logical.Logs
 	Producer *produce.Producer
 	Stats    *Stats
 	Logger   *slog.Logger
@@ -67,7 +67,7 @@ type Options struct {
 	Dir   string // parent directory of this node's view
 	// NewLog creates a log that all nodes share and that consists of the given queues. The caller
 	// sets only the log-specific options in o.
-	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
+	NewLog func(o systemlog.Options, names []cluster.QueueName) *systemlog.Log
 
 	QueueFailover   time.Duration // see rocketmq.Options
 	MaxMessageBytes int           // maximum payload size
@@ -105,7 +105,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	}
 	l := &Messages{
 		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context,
-		dir: filepath.Join(o.Dir, nodelog.ViewDir("retained", names)),
+		dir: filepath.Join(o.Dir, systemlog.ViewDir("retained", names)),
 	}
 	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
@@ -115,7 +115,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	if err != nil {
 		return nil, err
 	}
-	from := o.NewLog(nodelog.Options{
+	from := o.NewLog(systemlog.Options{
 		Name: "the retained message log", Impact: "retained messages stored on it may be missing or stale",
 		Fail: l.fail, Failed: o.Failed, Unwritable: l.warnUnwritable, Elapsed: o.Producer.Elapsed,
 	}, names)
@@ -130,23 +130,23 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 // now returns the current time in Unix milliseconds.
 func (l *Messages) now() int64 { return l.opts.Clock().UnixMilli() }
 
-// nodeView adapts the view of retained messages to nodelog.View.
+// nodeView adapts the view of retained messages to systemlog.View.
 type nodeView struct {
 	*retained.View
 	l *Messages
 }
 
-// Seek implements nodelog.View. It does nothing, because retained messages have no snapshots.
+// Seek implements systemlog.View. It does nothing, because retained messages have no snapshots.
 func (nodeView) Seek(int, int64) error { return nil }
 
-// Begin implements nodelog.View. It triggers a rewrite of any records that the log has lost.
+// Begin implements systemlog.View. It triggers a rewrite of any records that the log has lost.
 func (v nodeView) Begin(q int) error {
 	err := v.View.Begin(q)
 	v.l.registry.RenewNow()
 	return err
 }
 
-var _ nodelog.View = nodeView{}
+var _ systemlog.View = nodeView{}
 
 func (l *Messages) fail(err error) {
 	l.opts.FailView("the retained message log", l.dir, err)
@@ -218,7 +218,8 @@ func (l *Messages) rewrite(recs []view.Entry) error {
 	for i, rec := range recs {
 		written.Add(1)
 		q := l.queues[l.view.QueueOf(retained.TopicOf(rec.Data))]
-		q.Writer.Append(nodelog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: l.producer.Deadline(), Done: func(err error) {
+		deadline := l.producer.Deadline()
+		q.Writer.Append(systemlog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: deadline, Done: func(err error) {
 			errs[i] = err
 			written.Done()
 		}})

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Rebuild implements nodelog.View.
+// Rebuild implements systemlog.View.
 func (v nodeView) Rebuild(q int, from int64, gap bool) error {
 	if gap && v.l.queues[q].IsCompleteFrom(from) {
 		return v.SkipTo(q, from)

@@ -9,14 +9,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 )
 
 // queue is one queue of the retained message log. Its write backlog is bounded by Messages.budget
 // and by the size of a renewal batch.
 type queue struct {
-	*nodelog.Queue
+	*systemlog.Queue
 	pending pendingSet // retained messages from this node whose records have not been written yet
 }
 
@@ -110,7 +110,7 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 // record appends the record for a message that is stored at the given position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
-	r.q.Writer.Append(nodelog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, Done: func(err error) {
+	r.q.Writer.Append(systemlog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, Done: func(err error) {
 		if err != nil && !errors.Is(err, store.ErrTooLarge) {
 			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 const (
@@ -117,7 +117,7 @@ func (r *Retirer) noteReturn(b *cluster.Broker) {
 // stops it is a running node of version 0.2, so this imitates one until those layouts have expired.
 func (r *Retirer) keepOutOldNodes(ctx context.Context) {
 	for ctx.Err() == nil {
-		heartbeat := changelog.LegacyHeartbeat()
+		heartbeat := sessionlog.LegacyHeartbeat()
 		for start := time.Now(); ctx.Err() == nil && time.Since(start) < layoutCheckInterval; {
 			round, cancel := context.WithTimeout(ctx, r.HeartbeatInterval)
 			r.SystemLogs[0].WriteToOldVersions(round, heartbeat)

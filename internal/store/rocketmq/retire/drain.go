@@ -37,7 +37,7 @@ func (p *quietPeriod) observe(queues []heldQueue, now time.Time) time.Duration {
 
 // topicNames returns the registry's topic, and all topics that may hold messages for clients.
 func (r *Retirer) topicNames() []string {
-	names := slices.Concat(r.Registry.TopicsOf("#"), r.Consumer.Subscribed(), []string{r.Registry.Topic()})
+	names := slices.Concat(r.Registry.TopicsOf("#"), r.Source.Subscribed(), []string{r.Registry.Topic()})
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 )
 
 // move prepares the target, and then seals the queues of the system logs on a broker.
@@ -42,7 +42,7 @@ func (r *Retirer) move(ctx context.Context, from *cluster.Broker, target string)
 	r.Cluster.Log.Info("moving the system logs to another broker", "broker", from.Name, "to", to.Name)
 	for _, l := range r.SystemLogs {
 		errs := make([]error, len(l.Queues))
-		cluster.ForEachParallel(l.Queues, func(q *nodelog.Queue) { errs[q.Number] = q.Move(ctx, from, to) })
+		cluster.ForEachParallel(l.Queues, func(q *systemlog.Queue) { errs[q.Number] = q.Move(ctx, from, to) })
 		if err := cmp.Or(errs...); err != nil {
 			return err
 		}

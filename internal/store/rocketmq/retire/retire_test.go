@@ -85,9 +85,9 @@ func TestWaitersAreNamed(t *testing.T) {
 			testutil.Must(t, n.publish(m))
 		}
 		for client, key := range map[string]string{"publisher": keyOf(w.Broker("b"), "t/asleep"), "never-stored": "k"} {
-			receipt := store.Receipt{PacketID: 1, Key: key, At: onB(0), Since: time.Now().UnixMilli()}
+			intent := store.Intent{PacketID: 1, Key: key, At: onB(0), Since: time.Now().UnixMilli()}
 			testutil.Must(t, other.subscribe(client, "t/idle"))
-			testutil.Must(t, other.change(store.Change{Kind: store.Receive, Client: client, Receipt: receipt}))
+			testutil.Must(t, other.change(store.Change{Kind: store.Receive, Client: client, Intent: intent}))
 		}
 		other.Start(store.Events{Readers: func() []store.Reader {
 			return []store.Reader{{Client: "clean", Filters: []string{"t/+"}, From: onB(0)}}

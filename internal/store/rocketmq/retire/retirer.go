@@ -14,21 +14,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Options configures a Retirer. All fields are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
-	Logs     *queuelog.Logs
-	Consumer *consume.Consumer
+	Logs     *logical.Logs
+	Source   *consume.Source
 	Clock    func() time.Time
 
 	ReplacedBrokers   map[string]string
@@ -41,8 +41,8 @@ type Options struct {
 
 // Views holds the system logs and what this node has read from them.
 type Views struct {
-	SystemLogs []*nodelog.Log // the session log, and then the retained message log if there is one
-	Sessions   *changelog.Changelog
+	SystemLogs []*systemlog.Log // the session log, and then the retained message log, if any
+	Sessions   *sessionlog.Core
 	Retained   *retain.Messages // nil if retained messages are disabled
 }
 
@@ -99,7 +99,7 @@ func (r *Retirer) awaitView(ctx context.Context) error {
 }
 
 // countQueues returns the number of queues of the system logs that satisfy a condition.
-func (r *Retirer) countQueues(matches func(*nodelog.Queue) bool) (n int) {
+func (r *Retirer) countQueues(matches func(*systemlog.Queue) bool) (n int) {
 	for _, l := range r.SystemLogs {
 		for _, q := range l.Queues {
 			if matches(q) {
@@ -111,11 +111,11 @@ func (r *Retirer) countQueues(matches func(*nodelog.Queue) bool) (n int) {
 }
 
 func (r *Retirer) hasQueuesOn(b *cluster.Broker) bool {
-	return r.countQueues(func(q *nodelog.Queue) bool { return q.Current().Broker == b }) > 0
+	return r.countQueues(func(q *systemlog.Queue) bool { return q.Current().Broker == b }) > 0
 }
 
 func (r *Retirer) countNeeding(b *cluster.Broker) int {
-	return r.countQueues(func(q *nodelog.Queue) bool { return q.Needs(b) })
+	return r.countQueues(func(q *systemlog.Queue) bool { return q.Needs(b) })
 }
 
 // Problems returns a problem for each drained broker that an operator might believe to be unused.

@@ -78,7 +78,7 @@ func (s *search) add(w Waiter) {
 
 func (s *search) finish() ([]Waiter, error) {
 	for name := range s.watched {
-		s.Consumer.Unwatch(name)
+		s.Source.Unwatch(name)
 	}
 	if errors.Is(s.err, errEnough) {
 		return s.waiters, nil
@@ -116,7 +116,7 @@ func (s *search) startOf(q *heldQueue, since int64, positions ...[]store.Positio
 	from, known := s.starts[key]
 	if !known {
 		var err error
-		from, err = s.Consumer.At(q.Key, key.second*1000)
+		from, err = s.Source.At(q.Key, key.second*1000)
 		s.fail(err)
 		if len(s.starts) == maxStarts {
 			clear(s.starts)
@@ -138,7 +138,7 @@ func (s *search) hasMessage(q *heldQueue, from int64, query *store.Query, wants 
 	}
 
 	scan := store.Scan{
-		Log: s.Consumer, Query: query, From: store.Position{Queue: q.Key, Offset: from}, To: q.end,
+		Log: s.Source, Query: query, From: store.Position{Queue: q.Key, Offset: from}, To: q.end,
 		PageBytes: readBytes, StallTimeout: stallTimeout,
 	}
 	for rec, err := range scan.Records(s.ctx) {
@@ -159,7 +159,7 @@ func (s *search) watch(name string) {
 	if s.watched[name] {
 		return
 	}
-	_, err := s.Consumer.Watch(name)
+	_, err := s.Source.Watch(name)
 	s.fail(err)
 	if err == nil {
 		s.watched[name] = true
@@ -174,7 +174,7 @@ func (s *search) needsMessage(at store.Position) bool {
 	if _, isRetained := s.Retained.GetRetained(at); isRetained {
 		return false
 	}
-	rec, err := s.Consumer.Get(at)
+	rec, err := s.Source.Get(at)
 	if errors.Is(err, store.ErrExpired) || (s.holds[at.Queue] == nil && s.Cluster.IsGone(at.Queue, err)) {
 		return false
 	}
@@ -182,9 +182,9 @@ func (s *search) needsMessage(at store.Position) bool {
 	return s.holds[at.Queue] != nil || (store.IsReservedTopic(rec.Topic) && s.holds[carrier.ContentAt(&rec).Queue] != nil)
 }
 
-// holdsAttempt reports whether the broker has stored the message of a receipt. Without the broker,
+// holdsAttempt reports whether the broker has stored the message of an intent. Without the broker,
 // the client's resend would be stored a second time.
-func (s *search) holdsAttempt(r store.Receipt) bool {
+func (s *search) holdsAttempt(r store.Intent) bool {
 	if s.err != nil || s.holds[r.At.Queue] == nil {
 		return false
 	}

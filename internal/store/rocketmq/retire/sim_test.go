@@ -113,7 +113,7 @@ func simulate(t *testing.T, fault simFault, step int32) (isReached bool) {
 	for i, n := range nodes {
 		w.eventually(func() error { return w.verify(n) })
 		w.fill(n, fmt.Sprint("after", i, "-"))
-		if resets := n.ChangelogStats().Resets.Load(); resets > 0 {
+		if resets := n.SessionLogStats().Resets.Load(); resets > 0 {
 			t.Errorf("node %d has seen %d resets", i, resets)
 		}
 	}

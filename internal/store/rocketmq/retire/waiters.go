@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // MaxWaiters is the number of waiters at which the search ends.
@@ -27,7 +27,7 @@ const (
 	reasonUnread   = "undelivered messages"
 	reasonInFlight = "unacknowledged messages"
 	reasonImported = "undelivered imported messages"
-	reasonReceipt  = "a QoS 2 publish whose outcome is unknown"
+	reasonIntent   = "a QoS 2 publish whose outcome is unknown"
 	reasonClaim    = "a will or delayed message whose outcome is unknown"
 )
 
@@ -46,7 +46,7 @@ func (r *Retirer) findStoredWaiters(ctx context.Context, held []heldQueue) ([]Wa
 		s.add(Waiter{Name: session.Client, Has: s.checkSession(session)})
 		return s.err
 	}))
-	s.fail(r.Sessions.EachClaim(func(key string, c changelog.Claim) error {
+	s.fail(r.Sessions.EachClaim(func(key string, c sessionlog.Claim) error {
 		if store.IsDelayedKey(key) {
 			key = ""
 		}
@@ -64,8 +64,8 @@ func (r *Retirer) findConnectedWaiters(ctx context.Context, held []heldQueue) ([
 	s := r.newSearch(ctx, held)
 	// Clients with live delivery are not listed as readers, so the tailers must have served them.
 	for name := range s.byTopic {
-		if r.Consumer.IsTailing(name) {
-			s.fail(r.Consumer.AwaitEnd(name))
+		if r.Source.IsTailing(name) {
+			s.fail(r.Source.AwaitEnd(name))
 		}
 	}
 	if s.events.Readers == nil {
@@ -86,7 +86,7 @@ func (s *search) checkSession(session *store.Session) string {
 		return ""
 	}
 	if slices.ContainsFunc(session.Pending, s.holdsAttempt) {
-		return reasonReceipt
+		return reasonIntent
 	}
 	for _, in := range session.Inflight {
 		if !in.Released && s.needsMessage(in.At) {

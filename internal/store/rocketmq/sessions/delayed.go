@@ -6,8 +6,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -15,7 +15,7 @@ import (
 // PUBLISH of a persistent session, the publisher's session must change as well, and no record can
 // change two keys. Such a message is stored in three steps:
 //
-//  1. A claim or a receipt in the publisher's session fixes the message's key.
+//  1. A claim or an intent in the publisher's session fixes the message's key.
 //  2. The message is stored, unless an earlier attempt has stored it.
 //  3. The will is marked as sent, or the packet ID as received.
 //
@@ -64,20 +64,20 @@ func cloneDelayed(d *store.Delayed) *store.Delayed {
 // delayQoS2 stores a QoS 2 message of a persistent session.
 func (k *Keeper) delayQoS2(key string, d *store.Delayed, notify func(error)) {
 	log, m := k.sessionLog, &d.Message
-	// The complement keeps an undelayed message with the same content from matching the receipt.
-	receipt := store.Receipt{PacketID: m.PacketID, Key: key, Sum: ^sumOf(m)}
-	// A message that is stored but not durable keeps its receipt, so that a resend finds it.
+	// The complement keeps an undelayed message with the same content from matching the intent.
+	intent := store.Intent{PacketID: m.PacketID, Key: key, Sum: ^sumOf(m)}
+	// A message that is stored but not durable keeps its intent, so that a resend finds it.
 	confirm := k.onceDurable(key, onSuccess(notify, func() {
-		log.Change(&store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}, store.ErrorFunc(notify), 0)
+		log.Change(&store.Change{Kind: store.Fulfilled, Client: m.Client, PacketID: m.PacketID}, store.ErrorFunc(notify), 0)
 	}))
 	switch pending, received, err := log.IncomingState(m.Client, m.PacketID); {
 	// An earlier connection's attempt has ended since this connection loaded the session.
 	case err != nil || received:
 		notify(err)
-	case pending.Sum == receipt.Sum && store.IsDelayedKey(pending.Key):
+	case pending.Sum == intent.Sum && store.IsDelayedKey(pending.Key):
 		k.putDelayedOnce(pending.Key, d, confirm)
 	default:
-		log.Change(&store.Change{Kind: store.Receive, Client: m.Client, Receipt: receipt}, onSuccess(notify, func() {
+		log.Change(&store.Change{Kind: store.Receive, Client: m.Client, Intent: intent}, onSuccess(notify, func() {
 			k.putDelayedOnce(key, d, func(err error) {
 				if err != nil { // a later message with this packet ID must not inherit the due time
 					log.Change(&store.Change{Kind: store.Refused, Client: m.Client, PacketID: m.PacketID}, nil, 0)
@@ -97,7 +97,7 @@ func (k *Keeper) delayWill(d *store.Delayed, notify func(error)) {
 		notify(err)
 		return
 	}
-	claim := changelog.Claim{At: store.Position{Offset: d.Due}, Since: k.now()}
+	claim := sessionlog.Claim{At: store.Position{Offset: d.Due}, Since: k.now()}
 	if before.Since != 0 && before.At.Queue == 0 {
 		claim = before
 	}
@@ -131,7 +131,7 @@ func (k *Keeper) putDelayedOnce(key string, d *store.Delayed, done store.ErrorFu
 // status other than SEND_OK. With RequireSendOK, it also makes done wait for that status.
 func (k *Keeper) onceDurable(key string, done store.ErrorFunc) store.ErrorFunc {
 	return onSuccess(done, func() {
-		q := k.sessionLog.queues[changelog.QueueOf(key, len(k.sessionLog.queues))]
+		q := k.sessionLog.queues[sessionlog.QueueOf(key, len(k.sessionLog.queues))]
 		q.Writer.AwaitStatus(func(status remoting.SendStatus, err error) {
 			if err != nil {
 				err = fmt.Errorf("%w: broker %s did not confirm the delayed message: %w",

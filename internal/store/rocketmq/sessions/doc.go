@@ -4,9 +4,9 @@
 // once, regardless of when a node crashes.
 //
 // For example, suppose that client c1 publishes a QoS 2 message with packet ID 7. Before the node
-// sends the message, it writes a receipt to the session log and waits until it is durable. The
-// receipt holds the packet ID, the message's key and a queue position. If the node is then killed,
-// c1 resends the message to another node. That node finds the receipt, searches the queue for the
+// sends the message, it writes an intent to the session log and waits until it is durable. The
+// intent holds the packet ID, the message's key and a queue position. If the node is then killed,
+// c1 resends the message to another node. That node finds the intent, searches the queue for the
 // key starting at the recorded position, and does not send the message again if it is already
 // there.
 package sessions

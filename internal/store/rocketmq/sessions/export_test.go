@@ -20,27 +20,27 @@ const (
 // WillKey returns the UNIQ_KEY of a will.
 func WillKey(client string, id uint64) string { return willKey(client, id) }
 
-// SumOf returns store.Receipt.Sum of a message.
+// SumOf returns store.Intent.Sum of a message.
 func SumOf(m *store.Message) uint64 { return sumOf(m) }
 
-// ForgetReceipts discards a client's receipts, as if this node had never seen them.
-func (k *Keeper) ForgetReceipts(client string) { k.receipts.forgetClient(client) }
+// ForgetIntents discards a client's intents, as if this node had never seen them.
+func (k *Keeper) ForgetIntents(client string) { k.intents.forgetClient(client) }
 
-// SetPending sets a client's pending receipts.
-func (k *Keeper) SetPending(client string, list []store.Receipt) { k.receipts.setPending(client, list) }
+// SetPending sets a client's pending intents.
+func (k *Keeper) SetPending(client string, list []store.Intent) { k.intents.setPending(client, list) }
 
-// CountReceipts returns the number of receipts that this node holds for a client.
-func (k *Keeper) CountReceipts(client string) int {
-	k.receipts.mu.Lock()
-	defer k.receipts.mu.Unlock()
-	return len(k.receipts.clients[client])
+// CountIntents returns the number of intents that this node holds for a client.
+func (k *Keeper) CountIntents(client string) int {
+	k.intents.mu.Lock()
+	defer k.intents.mu.Unlock()
+	return len(k.intents.clients[client])
 }
 
-// CountInFlight returns the number of a client's receipts whose message is being sent.
+// CountInFlight returns the number of a client's intents whose message is being sent.
 func (k *Keeper) CountInFlight(client string) (n int) {
-	k.receipts.mu.Lock()
-	defer k.receipts.mu.Unlock()
-	for _, r := range k.receipts.clients[client] {
+	k.intents.mu.Lock()
+	defer k.intents.mu.Unlock()
+	for _, r := range k.intents.clients[client] {
 		if r.inFlight {
 			n++
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 )
 
 // A node that alone is impaired (reach.go) leaves the cluster as it would in a shutdown, but keeps
@@ -20,7 +20,7 @@ import (
 // every queue, which frees all of its remaining sessions, units and claims at once.
 //
 // After that it writes nothing to the session log, so it cannot acquire work in any way. To package
-// changelog, its records are simply lost, and are repeated when the node returns.
+// sessionlog, its records are simply lost, and are repeated when the node returns.
 
 var errImpaired = errors.New("this node cannot use a broker that other nodes can")
 
@@ -36,14 +36,14 @@ type impairment struct {
 // Impairment returns the problem because of which this node leaves its work to the others, or nil.
 func (k *Keeper) Impairment() *health.Problem { return k.sessionLog.impairment.problem.Load() }
 
-// ownStatus implements changelog.Options.Status.
+// ownStatus implements sessionlog.Options.Status.
 func (i *impairment) ownStatus() []byte {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.reach.status.encode()
 }
 
-// notePeerStatus implements changelog.Options.PeerStatus.
+// notePeerStatus implements sessionlog.Options.PeerStatus.
 func (i *impairment) notePeerStatus(process, seq uint64, status []byte) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -89,7 +89,7 @@ func (l *sessionLog) giveBackWork(broker string, e *store.Events) {
 	syncutil.Sleep(l.k.ctx, min(l.k.opts.Timers.HandoffTimeout, time.Second))
 	l.impairment.silent.Store(true)
 	for n, q := range l.queues {
-		q.Writer.Append(nodelog.Record{Data: l.OwnFence(n)})
+		q.Writer.Append(systemlog.Record{Data: l.OwnFence(n)})
 	}
 }
 
@@ -98,5 +98,5 @@ func (l *sessionLog) PendingWills(now time.Time, from string, limit int) ([]stor
 	if l.impairment.problem.Load() != nil {
 		return nil, "", nil
 	}
-	return l.Changelog.PendingWills(now, from, limit)
+	return l.Core.PendingWills(now, from, limit)
 }

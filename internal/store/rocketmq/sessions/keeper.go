@@ -10,12 +10,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Keeper stores the sessions in the session log. It also sends QoS 2 messages and will messages,
@@ -30,20 +30,20 @@ type Keeper struct {
 	opts     Options
 	cluster  *cluster.Cluster
 	registry *registry.Registry
-	logs     *queuelog.Logs
+	logs     *logical.Logs
 	producer *produce.Producer
 	log      *throttle.Logger
 	ctx      context.Context // canceled when the store closes
 
-	receipts receipts
-	pulse    *pulse.Pulse // detects pauses of this process, after which the view may be stale
+	intents intents
+	pulse   *pulse.Pulse // detects pauses of this process, after which the view may be stale
 }
 
 // Options configures a Keeper. All fields are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
-	Logs     *queuelog.Logs
+	Logs     *logical.Logs
 	Producer *produce.Producer
 	Stats    *Stats
 	Logger   *slog.Logger
@@ -55,15 +55,15 @@ type Options struct {
 	Dir   string // parent directory of this node's view
 	// NewLog creates a log that all nodes share and that consists of the given queues. The caller
 	// sets only the log-specific options in o.
-	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
+	NewLog func(o systemlog.Options, names []cluster.QueueName) *systemlog.Log
 
-	Timers          changelog.Timers // all values must be set
-	FinalizeUpgrade bool             // see changelog.Options.Finalize
-	QueueFailover   time.Duration    // see rocketmq.Options
-	RequireSendOK   bool             // see rocketmq.Options
-	MaxMessageBytes int              // maximum payload size
-	ViewBytes       int64            // see changelog.Options
-	MaxPendingBytes int64            // see changelog.Options.MaxPending
+	Timers          sessionlog.Timers // all values must be set
+	FinalizeUpgrade bool              // see sessionlog.Options.Finalize
+	QueueFailover   time.Duration     // see rocketmq.Options
+	RequireSendOK   bool              // see rocketmq.Options
+	MaxMessageBytes int               // maximum payload size
+	ViewBytes       int64             // see sessionlog.Options
+	MaxPendingBytes int64             // see sessionlog.Options.MaxPending
 }
 
 // Stats holds the monotonic counters of a Keeper.
@@ -76,7 +76,7 @@ type Stats struct {
 func New(o Options) *Keeper {
 	c := o.Cluster
 	k := &Keeper{opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context}
-	k.receipts.init(k)
+	k.intents.init(k)
 	return k
 }
 
@@ -84,7 +84,7 @@ func New(o Options) *Keeper {
 func (k *Keeper) now() int64 { return k.opts.Clock().UnixMilli() }
 
 // Open opens the session log. It may be called again after an error other than
-// changelog.ErrUpgrade, and does nothing once it has succeeded.
+// sessionlog.ErrUpgrade, and does nothing once it has succeeded.
 func (k *Keeper) Open(ctx context.Context) error {
 	if k.sessionLog != nil {
 		return nil
@@ -94,7 +94,7 @@ func (k *Keeper) Open(ctx context.Context) error {
 		return err
 	}
 	k.Sessions, k.Shares, k.sessionLog = l, l, l
-	if err := l.failure(); errors.Is(err, changelog.ErrUpgrade) {
+	if err := l.failure(); errors.Is(err, sessionlog.ErrUpgrade) {
 		k.Leave(LeaveTimeout)
 		return err
 	}
@@ -110,22 +110,22 @@ func (k *Keeper) Failed() <-chan struct{} { return k.sessionLog.failed }
 // Err implements store.Store.
 func (k *Keeper) Err() error { return k.sessionLog.failure() }
 
-// LoadNote returns the last note that SaveNote saved for a message queue.
-func (k *Keeper) LoadNote(q store.Queue) ([]byte, error) { return k.sessionLog.Note(q) }
+// LoadBookmark returns the last bookmark that SaveBookmark saved for a message queue.
+func (k *Keeper) LoadBookmark(q store.Queue) ([]byte, error) { return k.sessionLog.Bookmark(q) }
 
-// SaveNote saves a note about a message queue.
-func (k *Keeper) SaveNote(q store.Queue, note []byte) {
-	k.sessionLog.Change(&store.Change{Kind: store.Note, Cursor: []store.Position{{Queue: q}}, Value: note}, nil, 0)
+// SaveBookmark saves a bookmark for a message queue.
+func (k *Keeper) SaveBookmark(q store.Queue, bookmark []byte) {
+	k.sessionLog.Change(&store.Change{Kind: store.Bookmark, Cursor: []store.Position{{Queue: q}}, Value: bookmark}, nil, 0)
 }
 
 // AppendQoS2 sends a QoS 2 message of a persistent session. retain is nil unless the message is to
 // be retained.
 func (k *Keeper) AppendQoS2(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
-	k.receipts.append(m, retain, done, token)
+	k.intents.append(m, retain, done, token)
 }
 
 // SessionLog returns this node's view of the session log.
-func (k *Keeper) SessionLog() *changelog.Changelog { return k.sessionLog.Changelog }
+func (k *Keeper) SessionLog() *sessionlog.Core { return k.sessionLog.Core }
 
 // BusyQueue returns a session log queue on the given broker, or nil if there is none.
 func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 )
 
 // While this process is paused, other nodes may take over all of its clients. When it resumes, it
@@ -57,7 +57,7 @@ func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
 	// even if the broker is healthy.
 	inGrace := l.k.opts.Monotonic().Sub(woke) < pauseTimeout
 	for _, q := range l.queues {
-		if l.Changelog.CaughtUpAt(q.Number).Before(woke) && (inGrace || !isUnreachable(q)) {
+		if l.Core.CaughtUpAt(q.Number).Before(woke) && (inGrace || !isUnreachable(q)) {
 			return false
 		}
 	}
@@ -65,7 +65,7 @@ func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
 }
 
 // isUnreachable reports whether the last read or write on the queue failed.
-func isUnreachable(q *nodelog.Queue) bool {
+func isUnreachable(q *systemlog.Queue) bool {
 	_, err := q.Writer.Failure()
 	return err != nil || q.Reader.IsFailing()
 }

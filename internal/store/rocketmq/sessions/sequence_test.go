@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -79,10 +79,10 @@ func TestSequenceStopsAtTheClaimOfAnotherNode(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 1, "t")
 		s := storekit.Open(t, f, rocketmq.Options{})
 		all := delayFive(t, s)
-		rival, claim := storekit.Open(t, f, rocketmq.Options{}), changelog.Claim{Since: 1}
+		rival, claim := storekit.Open(t, f, rocketmq.Options{}), sessionlog.Claim{Since: 1}
 		awaitUnclaimed(t, rival, all)
 		release := f.System.HoldSessionLog()
-		rival.SessionLog().ClaimWill(all[2].Key, store.DelayedWillID, changelog.Claim{}, claim, nil)
+		rival.SessionLog().ClaimWill(all[2].Key, store.DelayedWillID, sessionlog.Claim{}, claim, nil)
 		testutil.Eventually(t, "the rival's claim is stored", func() bool {
 			steps, _ := f.System.WillSteps(all[2].Key, store.DelayedWillID)
 			return len(steps) > 0

@@ -13,9 +13,9 @@ import (
 func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 	switch {
 	case c.Kind == store.Remove || (c.Kind == store.Connect && c.Clean):
-		k.receipts.forgetClient(c.Client)
+		k.intents.forgetClient(c.Client)
 	case c.Kind == store.Release:
-		k.receipts.noteRelease(c.Client, c.PacketID)
+		k.intents.noteRelease(c.Client, c.PacketID)
 	}
 	k.sessionLog.Change(c, done, token)
 }
@@ -23,30 +23,30 @@ func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 // Load returns a stored session; see store.Store. It sends no request to RocketMQ, so SentUpTo is
 // complete only in the session that Connect returns.
 func (k *Keeper) Load(client string) (*store.Session, error) {
-	k.receipts.noteLoading(client)
+	k.intents.noteLoading(client)
 	sess, err := k.sessionLog.Load(client)
 	if err != nil || sess == nil {
 		return sess, err
 	}
-	k.takeReceipts(sess)
+	k.takeIntents(sess)
 	return sess, nil
 }
 
 // Connect makes this node the owner of a client ID; see store.Store.
 func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 	if c.Clean {
-		k.receipts.forgetClient(c.Client)
+		k.intents.forgetClient(c.Client)
 	}
-	k.receipts.noteLoading(c.Client)
+	k.intents.noteLoading(c.Client)
 	old, err := k.sessionLog.Connect(c)
 	if err != nil {
 		return nil, err
 	}
 	if old == nil {
-		k.receipts.forgetClient(c.Client)
+		k.intents.forgetClient(c.Client)
 		return nil, nil
 	}
-	k.takeReceipts(old)
+	k.takeIntents(old)
 	if old.UncleanDisconnect { // Another node was serving the session until a moment ago.
 		k.dropForeignPositions(old)
 		old.SentUpTo = k.findSentUpTo(old)
@@ -56,13 +56,13 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 
 // supersede gives up the unfinished publishes of a client for which another node now acts.
 func (k *Keeper) supersede(client string) {
-	k.receipts.forgetClient(client)
+	k.intents.forgetClient(client)
 	k.producer.Supersede(xxhash.Sum64String(client)) // store.Message.Origin
 }
 
-// takeReceipts moves the pending receipts of a session to k.receipts.
-func (k *Keeper) takeReceipts(sess *store.Session) {
-	k.receipts.setPending(sess.Client, sess.Pending)
+// takeIntents moves the pending intents of a session to k.intents.
+func (k *Keeper) takeIntents(sess *store.Session) {
+	k.intents.setPending(sess.Client, sess.Pending)
 	sess.Pending = nil
 }
 

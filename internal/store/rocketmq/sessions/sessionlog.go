@@ -15,21 +15,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // sessionLog connects this node's view of the session log to the RocketMQ topic that stores the log
 // for all nodes.
 type sessionLog struct {
-	*changelog.Changelog // this node's view
+	*sessionlog.Core // this node's view
 
 	k        *Keeper
 	names    []cluster.QueueName
-	queues   []*nodelog.Queue
+	queues   []*systemlog.Queue
 	windows  []connectWindow // one for each queue
 	events   atomic.Pointer[store.Events]
 	caughtUp atomic.Bool // whether a queue has caught up since renewOld last ran
@@ -63,15 +63,15 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	if err := k.registry.FetchLogTopic(ctx, k.opts.Topic); err != nil {
 		return nil, err
 	}
-	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
-	from := k.opts.NewLog(nodelog.Options{
+	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, systemlog.ViewDir("sessions", names)), failed: make(chan struct{})}
+	from := k.opts.NewLog(systemlog.Options{
 		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed,
 		Unwritable: l.warnUnwritable, TooLarge: l.refuseRecord,
 	}, names)
 	l.queues, l.windows = from.Queues, make([]connectWindow, len(names))
 	l.impairment.reach = newReach(k.opts.Timers.FenceAfter)
 	l.impairment.reach.skew = k.skew()
-	l.Changelog, err = changelog.Open(changelog.Options{
+	l.Core, err = sessionlog.Open(sessionlog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
 		ViewBytes: k.opts.ViewBytes, MaxPending: k.opts.MaxPendingBytes,
@@ -105,20 +105,20 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	}
 }
 
-// Begin implements nodelog.View. It schedules a call to renewOld, because Registry.Renew
+// Begin implements systemlog.View. It schedules a call to renewOld, because Registry.Renew
 // skips a queue while this node is catching up with it.
 func (l *sessionLog) Begin(n int) error {
-	err := l.Changelog.Begin(n)
+	err := l.Core.Begin(n)
 	l.caughtUp.Store(true)
 	l.k.registry.RenewLater()
 	return err
 }
 
-// Append implements changelog.Log. The backlog is bounded by changelog.Options.MaxPending plus a
+// Append implements sessionlog.Log. The backlog is bounded by sessionlog.Options.MaxPending plus a
 // few records per client.
 func (l *sessionLog) Append(n int, record []byte) {
 	if !l.impairment.silent.Load() {
-		l.queues[n].Writer.Append(nodelog.Record{Data: record})
+		l.queues[n].Writer.Append(systemlog.Record{Data: record})
 	}
 }
 
@@ -128,7 +128,7 @@ func (l *sessionLog) refuseRecord(n int, record []byte) {
 	}
 }
 
-// Unavailable implements changelog.Log.
+// Unavailable implements sessionlog.Log.
 func (l *sessionLog) Unavailable(n int) error {
 	if l.impairment.problem.Load() != nil {
 		return errImpaired
@@ -145,7 +145,7 @@ func (l *sessionLog) warnUnwritable(q *cluster.Queue, err error) {
 	}
 }
 
-var _ changelog.Log = (*sessionLog)(nil)
+var _ sessionlog.Log = (*sessionLog)(nil)
 
 // runTimers performs the periodic work of the session log until the store closes.
 func (l *sessionLog) runTimers() {
@@ -192,7 +192,7 @@ func (l *sessionLog) repeatHeartbeats() {
 // renewOld passes on which records the brokers are about to delete, so that a snapshot replaces
 // them in time.
 func (l *sessionLog) renewOld(expiring bool) {
-	// Lost records need no work here, because package changelog detects them immediately.
+	// Lost records need no work here, because package sessionlog detects them immediately.
 	if !l.caughtUp.Swap(false) && !expiring {
 		return
 	}
@@ -211,7 +211,7 @@ func (l *sessionLog) fail(err error) { l.failView("the session log", l.dir, err)
 func (l *sessionLog) failView(log, dir string, err error) {
 	l.failing.Do(func() {
 		l.err = err
-		if !errors.Is(err, changelog.ErrUpgrade) { // a refusal leaves the view intact
+		if !errors.Is(err, sessionlog.ErrUpgrade) { // a refusal leaves the view intact
 			l.err = fmt.Errorf("the view of %s in %s failed; %w", log, dir, prepareRestart(dir, err))
 		}
 		l.k.log.Error("the store has failed", "err", l.err)
@@ -276,7 +276,7 @@ func (l *sessionLog) notifyShared(filter string) {
 	}
 }
 
-// connectResult is the result of changelog.Changelog.Connect.
+// connectResult is the result of sessionlog.Core.Connect.
 type connectResult struct {
 	old *store.Session
 	err error
@@ -289,7 +289,7 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	t := time.NewTimer(timeout)
 	defer t.Stop()
 	// An unavailable queue refuses the CONNECT at once.
-	if q := changelog.QueueOf(c.Client, len(l.queues)); l.Unavailable(q) == nil {
+	if q := sessionlog.QueueOf(c.Client, len(l.queues)); l.Unavailable(q) == nil {
 		if !l.windows[q].enter(l.Lag(q), t.C) {
 			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to catch up; this node or RocketMQ is overloaded",
 				store.ErrUnavailable, timeout)
@@ -301,7 +301,7 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 		return nil, err
 	}
 	done := make(chan connectResult, 1)
-	l.Changelog.Connect(c, func(old *store.Session, err error) { done <- connectResult{old, err} })
+	l.Core.Connect(c, func(old *store.Session, err error) { done <- connectResult{old, err} })
 	var r connectResult
 	select {
 	case r = <-done:

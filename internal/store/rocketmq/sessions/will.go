@@ -12,10 +12,10 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // willSend tracks a will message until it is stored. The node first claims the will in the session
@@ -30,7 +30,7 @@ import (
 // A node that retries a claimed will, whether it is this node or another one after this node died,
 // first searches for the message at the claimed position. The message has the same key on every
 // node, and a retry is marked as a resend, so readers drop the duplicate even if the first attempt
-// arrives late (see package queuelog).
+// arrives late (see package logical).
 type willSend struct {
 	k      *Keeper
 	client string
@@ -45,17 +45,17 @@ type willSend struct {
 	seq  *Sequence
 	turn turn
 
-	outbox   *produce.Outbox // the outbox that the message goes to
-	claim    changelog.Claim // the claim as written to the session log
-	isRetry  bool            // whether an earlier attempt may have stored the message
-	raw      []byte          // the encoded message, until it enters the outbox
-	lmq      bool            // whether the message lists LMQs
-	size     int64           // bytes acquired from the producer's budget
-	deadline time.Duration   // set before the claim is written; see produce.Producer.Elapsed
+	outbox   *produce.Outbox  // the outbox that the message goes to
+	claim    sessionlog.Claim // the claim as written to the session log
+	isRetry  bool             // whether an earlier attempt may have stored the message
+	raw      []byte           // the encoded message, until it enters the outbox
+	lmq      bool             // whether the message lists LMQs
+	size     int64            // bytes acquired from the producer's budget
+	deadline time.Duration    // set before the claim is written; see produce.Producer.Elapsed
 
 	switched     time.Time     // cluster.Queue.LastSwitch when the outbox was chosen
 	pausedBefore time.Duration // total time for which this process had been paused before the claim
-	lastFence    uint64        // changelog.Changelog.LastFence before the claim
+	lastFence    uint64        // sessionlog.Core.LastFence before the claim
 }
 
 // willKey returns the UNIQ_KEY of a will message, which is the same on every node.
@@ -138,7 +138,7 @@ func (w *willSend) encode(m *store.Message) error {
 	w.isRetry = q.Key == w.claim.At.Queue
 	if !w.isRetry {
 		at := store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
-		w.claim = changelog.Claim{At: at, Since: k.now()}
+		w.claim = sessionlog.Claim{At: at, Since: k.now()}
 	}
 	return k.producer.Encode(m, willKey(w.client, w.id), func(out codec.Encoded, _ string) error {
 		var after codec.ResentAfter

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -36,7 +36,7 @@ func leaveWill(t *testing.T, s *storekit.Store, id uint64) {
 
 // willSteps returns the steps and the last claim of a will of client c. To include every step that
 // s has already submitted, it first appends a step for a nonexistent will and waits for it.
-func willSteps(t *testing.T, f *testkit.FakeCluster, s *storekit.Store, id uint64) ([]string, changelog.Claim) {
+func willSteps(t *testing.T, f *testkit.FakeCluster, s *storekit.Store, id uint64) ([]string, sessionlog.Claim) {
 	t.Helper()
 	a := testkit.NewResults(t)
 	s.SessionLog().WillSent("c", math.MaxUint64, a)
@@ -91,7 +91,7 @@ func TestWillOfAnotherNode(t *testing.T) {
 				return err == nil && slices.ContainsFunc(pending, func(w store.PendingWill) bool { return w.Will.ID == id })
 			})
 			release := f.System.HoldSessionLog()
-			rival.SessionLog().ClaimWill("c", id, changelog.Claim{}, changelog.Claim{Since: 1}, nil)
+			rival.SessionLog().ClaimWill("c", id, sessionlog.Claim{}, sessionlog.Claim{Since: 1}, nil)
 			testutil.Eventually(t, "the rival's claim is stored", func() bool {
 				steps, _ := f.System.WillSteps("c", id)
 				return len(steps) > 0

@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // This file decodes the session log as it is stored, so that tests can check which records a node
-// has written, and in which order. The format is defined in changelog/record.go and
-// changelog/wills.go, and cannot change, because nodes of different versions share the log.
+// has written, and in which order. The format is defined in sessionlog/record.go and
+// sessionlog/wills.go, and cannot change, because nodes of different versions share the log.
 const (
 	kindConnect = 3
 	kindChanges = 6
@@ -85,12 +85,12 @@ func (s *SystemBroker) SyncChanges(t testing.TB, node store.Sessions, client str
 
 // WillSteps returns the steps that are stored in the session log for one will, in order. Each is
 // "claimed", "sent" or "released". It also returns the last claim among them.
-func (s *SystemBroker) WillSteps(client string, id uint64) (steps []string, claim changelog.Claim) {
+func (s *SystemBroker) WillSteps(client string, id uint64) (steps []string, claim sessionlog.Claim) {
 	s.eachRecord(client, func(kind byte, body *view.Decoder) {
 		for kind == kindWill && len(body.B) > 0 {
 			op, will := willOps[body.Uint()], body.Uint()
 			body.Int() // time of the previous claim
-			c := changelog.Claim{At: store.Position{Queue: store.Queue(body.Uint()), Offset: body.Int()}, Since: body.Int()}
+			c := sessionlog.Claim{At: store.Position{Queue: store.Queue(body.Uint()), Offset: body.Int()}, Since: body.Int()}
 			if will != id {
 				continue
 			}

@@ -1,0 +1,449 @@
+package sessionlog
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// chain holds this node's unfinished work for one key. Each record names the previous record of its
+// key as its base, so the records form a chain and only one of them can be in flight at a time.
+// writer.mu guards all fields.
+type chain struct {
+	key      string
+	q        int
+	head     head // the key's head as last read; head.last is none if the key is unknown
+	role     role
+	inFlight *inFlightRecord // the record that was appended but not read back yet, or nil
+	// lostState is the body of a state record that restores what the log lost. It is sent before
+	// anything else.
+	lostState []byte
+	queued    []queuedChange // changes that wait for the next record
+	// willSteps are sent before the queued changes, regardless of which node owns the client ID.
+	willSteps []queuedChange
+	request   *connectRequest // the connection that is waiting to own the client ID, or nil
+	// nextRequest is a connection request that is deferred until the previous connection's session
+	// has been handed off, or nil.
+	nextRequest *connectRequest
+	// In roleHandingOff, final is the change to send to the new owner in the final record.
+	final    *queuedChange
+	deadline time.Time
+
+	withdraw []uint64      // IDs of the wills that this node is withdrawing (withdraw.go)
+	restore  *store.Change // restores the will that the pending connect canceled
+
+	// In roleHandingOff, refused means that the closing connection never owned the client ID. Its
+	// last change must then not affect the session, because this node may own that session through
+	// another connect record.
+	refused bool
+}
+
+// role is this node's relationship to a client ID.
+type role byte
+
+const (
+	// roleOutsider means that the node does not own the client ID. It may still change a session
+	// that has no owner.
+	roleOutsider   role = iota
+	roleConnecting      // the node has appended a connect record, or is about to
+	roleWaiting         // the node's connect record was accepted, and it awaits the handoff
+	roleOwner
+	roleHandingOff // the node has lost the client ID and is waiting for its connection to close
+	roleReleasing  // the node is about to release a client ID that no local connection uses
+)
+
+// queuedChange is an encoded change, group report or will step, with the completion to call when
+// its outcome is known.
+type queuedChange struct {
+	kind       store.ChangeKind
+	body       []byte
+	done       store.Completion
+	token      uint64
+	generation int  // see checkpointBuffer
+	shutdown   bool // store.Change.Stops
+	// node, unless 0, is the only node ID under which the change may be written.
+	node uint64
+}
+
+// endsConnection reports whether the change ends a connection, with or without its session.
+func (i *queuedChange) endsConnection() bool { return i.kind == store.Detach || i.kind == store.Remove }
+
+func (i *queuedChange) notifyCaller(err error) {
+	if i.done != nil {
+		i.done.Appended(i.token, store.Position{Offset: -1}, err)
+	}
+}
+
+// connectRequest is a connection's request to own a client ID.
+type connectRequest struct {
+	body      []byte
+	principal string
+	expiry    uint32
+	// ID of the connection's will; 0 if it has none or the will is being withdrawn
+	willID         uint64
+	clean          bool
+	sessionPresent bool
+	done           func(s *store.Session, err error) // nil if no caller is waiting
+	abandoned      bool                              // the caller has stopped waiting
+	// rejected means that a connect record for this request was read back and rejected.
+	rejected bool
+	// superseded means that the client has since connected to another node; see noteRival.
+	superseded bool
+}
+
+// inFlightRecord is a record that this node has appended but not read back yet.
+type inFlightRecord struct {
+	record
+	items    []queuedChange
+	readBack *outcome // the record's outcome, if it was read back before the queue was ready
+	// stale means that the record's changes must not be retried. They were made while this node did
+	// not own the client ID, and another node has owned it since.
+	stale bool
+
+	request   *connectRequest // set for a connect record
+	withdraws bool            // the record was sent for chain.withdraw
+}
+
+// sentRecord is an appended record together with its chain.
+type sentRecord struct {
+	ch *chain
+	f  *inFlightRecord
+	at time.Time
+}
+
+// effects collects work that must run with no lock held: first the records to append, in order, and
+// then the callbacks.
+type effects struct {
+	appends []pendingAppend
+	calls   []func()
+}
+
+type pendingAppend struct {
+	q      int
+	record []byte
+}
+
+func (e *effects) call(f func()) { e.calls = append(e.calls, f) }
+
+func (e *effects) run(en *env) {
+	for _, a := range e.appends {
+		en.stats.Appended.Add(1)
+		en.opts.Log.Append(a.q, a.record)
+	}
+	for _, f := range e.calls {
+		f()
+	}
+}
+
+// Size limits of a batch of changes and of a single change. RocketMQ accepts messages of up to 4
+// MiB.
+const (
+	maxRecord = 256 << 10
+	maxChange = 3 << 20
+)
+
+// usualChange is enough room for a step of a QoS 2 exchange, apart from its strings.
+const usualChange = 64
+
+// Change appends ch to the session log. done is called when the record has been read back, with nil
+// if it was accepted and with store.ErrTakenOver if it was rejected. A store.Checkpoint is sent
+// with a later heartbeat instead, and done is called immediately.
+func (w *writer) Change(ch *store.Change, done store.Completion, token uint64) {
+	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops}
+	if err := view.Validate(ch); err != nil {
+		it.notifyCaller(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
+		return
+	}
+	if ch.Kind == store.Checkpoint {
+		w.setCheckpoint(ch.Cursor)
+		it.notifyCaller(nil)
+		return
+	}
+	if ch.Kind == store.Bookmark || ch.Kind == store.GroupProgress {
+		it.notifyCaller(w.view.applyLocal(ch))
+		return
+	}
+	it.body = view.AppendChange(make([]byte, 0, usualChange+len(ch.Client)+len(ch.Intent.Key)), ch)
+	if err := w.enqueue(ch.Client, it); err != nil {
+		it.notifyCaller(err)
+	}
+}
+
+func (w *writer) setCheckpoint(v []store.Position) {
+	v = slices.Clone(v)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for q := range w.local {
+		w.local[q].checkpoint.set(v)
+	}
+}
+
+// queueChange queues a change for the chain's next record.
+func (w *writer) queueChange(ch *chain, it queuedChange) {
+	w.trackPending(ch, &it)
+	ch.queued = append(ch.queued, it)
+}
+
+// trackPending marks a change as pending, so that it counts toward Options.MaxPending and delays
+// later checkpoints.
+func (w *writer) trackPending(ch *chain, it *queuedChange) {
+	w.pendingBytes += int64(len(it.body))
+	it.generation = w.local[ch.q].checkpoint.addChange()
+}
+
+// untrackPending reverses trackPending for a change that is no longer queued or in flight.
+func (w *writer) untrackPending(q int, it *queuedChange) {
+	w.pendingBytes -= int64(len(it.body))
+	w.local[q].checkpoint.finishChange(it.generation)
+}
+
+func (w *writer) enqueue(client string, it queuedChange) error {
+	if len(it.body) > maxChange {
+		return fmt.Errorf("change of %d bytes exceeds the limit of %d: %w", len(it.body), maxChange, store.ErrTooLarge)
+	}
+	ch, err := w.lockChain(client)
+	if err != nil {
+		return err
+	}
+	var e effects
+	err = w.acceptChange(ch, it, &e)
+	w.mu.Unlock()
+	e.run(w.env)
+	return err
+}
+
+// lockChain returns a client's chain, creating it with roleOutsider if necessary. On success, it
+// returns with mu held.
+func (w *writer) lockChain(client string) (*chain, error) {
+	w.mu.Lock()
+	if ch := w.chains[client]; ch != nil && !w.closed {
+		return ch, nil
+	}
+	w.mu.Unlock()
+	// if the head changes after this, the first record is rejected and then retried
+	h, err := w.view.lookUp(client)
+	if err != nil {
+		return nil, err
+	}
+	w.mu.Lock()
+	if w.closed {
+		w.mu.Unlock()
+		return nil, store.ErrClosed
+	}
+	ch := w.chains[client]
+	if ch == nil {
+		ch = w.newChainLocked(client, w.queueOf(client), &h)
+	}
+	return ch, nil
+}
+
+// acceptChange adds a change to the chain, or returns the reason why it is refused.
+func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
+	switch ends := it.endsConnection(); {
+	case ch.role == roleHandingOff && ends:
+		ch.final = &it
+	case ch.role == roleHandingOff:
+		w.advance(ch, e)
+		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTakenOver)
+	// Without the end of its connection, a client would stay connected, and its will unpublished.
+	case (!ends || ch.role != roleOwner) && w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending:
+		w.stats.Refused.Add(1)
+		w.advance(ch, e)
+		return fmt.Errorf("%d bytes of session changes are already pending: %w", w.pendingBytes, store.ErrUnavailable)
+	default:
+		w.queueChange(ch, it)
+	}
+	w.advance(ch, e)
+	return nil
+}
+
+// listChainsLocked returns the chains of queue q, sorted by key. mu must be held.
+func (w *writer) listChainsLocked(q int) []*chain {
+	var list []*chain
+	for _, ch := range w.chains {
+		if ch.q == q {
+			list = append(list, ch)
+		}
+	}
+	return sortByKey(list)
+}
+
+// sortByKey sorts chains so that they are processed in a deterministic order, which the simulation
+// relies on.
+func sortByKey(list []*chain) []*chain {
+	slices.SortFunc(list, func(a, b *chain) int { return strings.Compare(a.key, b.key) })
+	return list
+}
+
+// advance drives the chain's state machine. It sends the next record unless one is in flight or the
+// queue is not ready, and it deletes the chain if there is nothing left to do.
+func (w *writer) advance(ch *chain, e *effects) {
+	if ch.role != roleHandingOff {
+		w.submitNextConnect(ch, e)
+	}
+	if ch.inFlight != nil || !w.local[ch.q].ready {
+		return
+	}
+	if ch.lostState != nil {
+		w.send(ch, kindState, ch.lostState, nil, e)
+		ch.lostState = nil
+		return
+	}
+	if w.sendWithdrawal(ch, e) {
+		return
+	}
+	if len(ch.willSteps) > 0 {
+		w.sendWills(ch, e)
+		return
+	}
+	switch ch.role {
+	case roleConnecting:
+		switch {
+		// drop the abandoned request, because its connect record could disconnect a later
+		// connection
+		case ch.request.abandoned && ch.restore == nil:
+			ch.request, ch.role = nil, roleOutsider
+			w.reconcile(ch, e)
+			w.advance(ch, e)
+		case ch.head.shutdownWill && ch.head.last != none && ch.head.principal == ch.request.principal:
+			w.cancelShutdownWill(ch, e)
+		default:
+			w.send(ch, kindConnect, ch.request.body, nil, e)
+			ch.inFlight.request = ch.request
+		}
+	case roleWaiting:
+	case roleReleasing:
+		if !w.sendRestore(ch, e) {
+			w.send(ch, kindLeft, nil, nil, e)
+		}
+	case roleHandingOff:
+		w.sendFinal(ch, e)
+	case roleOutsider, roleOwner:
+		w.rejectQueued(ch, func(it *queuedChange) bool { return it.node != 0 && it.node != w.local[ch.q].nodeID }, e)
+		if len(ch.queued) > 0 {
+			w.sendChanges(ch, e)
+		} else if ch.role == roleOutsider {
+			delete(w.chains, ch.key)
+		}
+	}
+}
+
+// sendFinal hands off the session's position to the new owner once the local connection has
+// reported it.
+func (w *writer) sendFinal(ch *chain, e *effects) {
+	if ch.final == nil {
+		return // the connection has not reported its last change yet
+	}
+	if ch.head.prevOwner == w.local[ch.q].nodeID && !ch.refused {
+		w.send(ch, kindFinal, ch.final.finalBody(), nil, e)
+		return
+	}
+	w.finishHandoff(ch, e) // no node is waiting for a handoff
+}
+
+// finishHandoff completes the connection's last change once the final record has been accepted or
+// is no longer needed.
+func (w *writer) finishHandoff(ch *chain, e *effects) {
+	final := ch.final
+	e.call(func() { final.notifyCaller(nil) })
+	ch.final, ch.role, ch.refused = nil, roleOutsider, false
+	switch {
+	// this node owns the ID through an abandoned connect record, or an accepted duplicate of a
+	// refused one
+	case ch.head.owner == w.local[ch.q].nodeID:
+		ch.role = roleReleasing
+		w.advance(ch, e)
+		return
+	case len(ch.willSteps) > 0 || len(ch.withdraw) > 0:
+		w.advance(ch, e)
+		return
+	}
+	delete(w.chains, ch.key)
+	w.submitNextConnect(ch, e)
+}
+
+// sendChanges sends as many queued changes as fit into one record.
+func (w *writer) sendChanges(ch *chain, e *effects) {
+	n, size := 0, 0
+	for ; n < len(ch.queued) && (n == 0 || size+len(ch.queued[n].body) <= w.local[ch.q].batchBytes); n++ {
+		size += len(ch.queued[n].body) + 4
+	}
+	items := ch.queued[:n:n]
+	ch.queued = ch.queued[n:]
+	if len(ch.queued) == 0 {
+		ch.queued = nil
+	}
+	body := make([]byte, 0, size)
+	for i := range items {
+		body = view.AppendBytes(body, items[i].body)
+	}
+	w.send(ch, kindChanges, body, items, e)
+	ch.inFlight.stale = ch.role == roleOutsider && ch.head.owner != 0
+}
+
+// send appends a record based on the chain's head and marks it as in flight.
+func (w *writer) send(ch *chain, k kind, body []byte, items []queuedChange, e *effects) {
+	w.seq++
+	f := &inFlightRecord{
+		record: record{
+			kind: k, node: w.local[ch.q].nodeID, seq: w.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body,
+		}, items: items,
+	}
+	if f.base == none {
+		f.baseTime = 0
+	}
+	ch.inFlight = f
+	w.local[ch.q].sent = append(w.local[ch.q].sent, sentRecord{ch, f, w.opts.Now()})
+	f.appendTo(ch.q, e)
+}
+
+func (f *inFlightRecord) appendTo(q int, e *effects) {
+	e.appends = append(e.appends, pendingAppend{q, f.append(make([]byte, 0, len(f.body)+len(f.key)+32))})
+}
+
+// mayChange reports whether this node's changes would be accepted, according to the last head that
+// it read.
+func (w *writer) mayChange(ch *chain) bool {
+	switch ch.role {
+	case roleOwner:
+		return ch.head.owner == w.local[ch.q].nodeID
+	case roleOutsider:
+		return ch.head.owner == 0
+	}
+	return false
+}
+
+// completeChange reports the outcome of a change to its caller.
+func (w *writer) completeChange(it *queuedChange, valid bool, key string, e *effects) {
+	w.untrackPending(w.queueOf(key), it)
+	var err error
+	if !valid {
+		err = fmt.Errorf("client %.200q: %w", key, store.ErrTakenOver)
+	}
+	e.call(func() { it.notifyCaller(err) })
+}
+
+// failAll completes all of the chain's unfinished work with err.
+func (w *writer) failAll(ch *chain, err error, e *effects) {
+	items := slices.Concat(ch.willSteps, ch.queued)
+	if ch.inFlight != nil {
+		items = append(ch.inFlight.items, items...)
+	}
+	for i := range items {
+		w.untrackPending(ch.q, &items[i])
+		e.call(func() { items[i].notifyCaller(err) })
+	}
+	if final := ch.final; final != nil {
+		e.call(func() { final.notifyCaller(err) })
+	}
+	for _, j := range []*connectRequest{ch.request, ch.nextRequest} {
+		if j != nil {
+			e.call(func() { j.fail(err) })
+		}
+	}
+	ch.queued, ch.willSteps, ch.inFlight, ch.final, ch.request, ch.nextRequest = nil, nil, nil, nil, nil, nil
+}

@@ -1,0 +1,40 @@
+package sessionlog
+
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// The removal of an expired session is in flight when the client reconnects and the node is fenced.
+// The removal must not end the client's new connection.
+func TestFencedWithRemoveInFlight(t *testing.T) {
+	w := newWorld(t, 2)
+	a := w.nodes[0]
+	w.mustConnect(a, "c")
+	a.change(detach("c", 3))
+	w.settle()
+
+	a.delaying = true
+	removed := a.change(store.Change{Kind: store.Remove, Client: "c"})
+	x := a.connect("c", store.Change{Expiry: 1000})
+	a.paused = true
+	for range 9 {
+		w.tick()
+	}
+	if w.nodes[1].c.stats.Fences.Load() == 0 {
+		t.Fatal("the node was not fenced")
+	}
+	a.paused, a.delaying, a.delayed = false, false, nil // the in-flight records are lost
+	w.settle()
+	for range 5 {
+		w.tick()
+	}
+	removed.mustFail(t, store.ErrTakenOver)
+	if !x.done || x.err != nil || x.old == nil {
+		t.Fatalf("connect: done %v, session %+v, error %v", x.done, x.old, x.err)
+	}
+	if h, err := a.c.headOf("c"); err != nil || h.owner != a.c.local[a.c.queueOf("c")].nodeID {
+		t.Fatalf("the node does not own the client: %+v, %v", h, err)
+	}
+}

@@ -1,0 +1,110 @@
+package sessionlog
+
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// malformedChanges returns changes that decode successfully but that this version never writes.
+func malformedChanges(client string) []store.Change {
+	twice := []store.Inflight{{PacketID: 1, QoS: 1}, {PacketID: 1, QoS: 1}}
+	return []store.Change{
+		{Kind: store.Send2, Client: client},
+		{Kind: store.Pubrec, Client: client},
+		{Kind: store.Receive, Client: client},
+		{Kind: store.Progress, Client: client, Inflight: twice},
+		{Kind: store.Detach, Client: client, Inflight: twice},
+		{Kind: 99, Client: client},
+		{Kind: store.Bookmark, Client: client, Cursor: at7(1), Value: []byte("x")},
+		{Kind: store.Checkpoint, Client: client, Cursor: at7(1)},
+		{Kind: store.GroupProgress, Client: client, Subscription: store.Subscription{Filter: "$share/g/a"}, Cursor: at7(1)},
+	}
+}
+
+func at7(offset int64) []store.Position { return []store.Position{{Queue: 7, Offset: offset}} }
+
+// appendRaw appends a record with an arbitrary kind and body on behalf of n, based on the client's
+// current head.
+func (w *world) appendRaw(n *node, k kind, client string, body []byte) {
+	w.t.Helper()
+	h, err := n.c.headOf(client)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	q := n.c.queueOf(client)
+	r := record{kind: k, node: n.c.local[q].nodeID, seq: 1 << 40, base: h.last, baseTime: h.time, key: client, body: body}
+	w.append(q, r.append(nil))
+}
+
+// All nodes skip a malformed change, but still apply the other changes in the same record.
+func TestMalformedChangeIsSkipped(t *testing.T) {
+	for _, bad := range malformedChanges("c") {
+		w := newWorld(t, 2)
+		a := w.nodes[0]
+		w.mustConnect(a, "c")
+		first, last := subscribe("c", "first"), subscribe("c", "last")
+		body := view.AppendBytes(nil, view.AppendChange(nil, &first))
+		body = view.AppendBytes(body, view.AppendChange(nil, &bad))
+		w.appendRaw(a, kindChanges, "c", view.AppendBytes(body, view.AppendChange(nil, &last)))
+		w.settle()
+		s, err := a.c.Load("c")
+		if err != nil || s == nil || len(s.Subscriptions) != 2 || !s.Connected {
+			t.Errorf("kind %d: %+v, %v", bad.Kind, s, err)
+		}
+		if bookmark, err := a.c.Bookmark(7); err != nil || bookmark != nil {
+			t.Errorf("kind %d: the bookmark is %q, %v", bad.Kind, bookmark, err)
+		}
+		if n := w.nodes[1].c.stats.Unreadable.Load(); n != 1 {
+			t.Errorf("kind %d: Unreadable = %d, want 1", bad.Kind, n)
+		}
+		w.mustAgree("c")
+	}
+}
+
+// If the previous owner's final record is malformed, the session's position is reported as inexact.
+func TestMalformedFinal(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.mustConnect(a, "c")
+	a.delaying = true
+	x := b.connect("c", store.Change{Expiry: 1000})
+	w.settle()
+	d := detach("c", 3)
+	d.Inflight = []store.Inflight{{PacketID: 1, QoS: 1}, {PacketID: 1, QoS: 1}}
+	w.appendRaw(a, kindFinal, "c", view.AppendChange(nil, &d))
+	w.settle()
+	if !x.done || x.err != nil || x.old == nil || !x.old.UncleanDisconnect {
+		t.Fatalf("connect result: %+v", x)
+	}
+	w.mustAgree("c")
+}
+
+// Read must not fail on any record, because one node could otherwise stop all the others.
+func FuzzRead(f *testing.F) {
+	for _, c := range append(storetest.Changes(), malformedChanges("c")...) {
+		body := view.AppendChange(nil, &c)
+		f.Add(byte(kindConnect), body, false)
+		f.Add(byte(kindFinal), body, false)
+		f.Add(byte(kindChanges), view.AppendBytes(nil, body), false)
+	}
+	f.Add(byte(kindHeartbeat), view.AppendPositions(nil, at7(1)), false)
+	f.Add(byte(kindState), view.AppendBytes(view.AppendBytes(nil, (&head{owner: 7}).encode(nil)), []byte{1}), false)
+	f.Add(byte(kindChanges), view.AppendBytes(nil, appendReport(nil, &store.ShareReport{Filter: "$share/g/a", Members: 1})), true)
+	f.Fuzz(func(t *testing.T, k byte, body []byte, shared bool) {
+		w := newWorld(t, 2)
+		w.mustConnect(w.nodes[0], "c")
+		key := "c"
+		if shared {
+			key = shareName("$share/g/a")
+		}
+		w.appendRaw(w.nodes[0], kind(k), key, body)
+		w.settle()
+		w.appendRaw(w.nodes[0], kind(k), key, body)
+		w.settle()
+		w.tick()
+		w.mustAgree("c")
+	})
+}

@@ -1,0 +1,171 @@
+package sessionlog
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog/migrate"
+)
+
+// A queue is migrated if versions 0.1 or 0.2 wrote its view, or if they used its log and the log
+// has neither a snapshot nor its first record. A migrating node behaves like a stranded one: it
+// serves no sessions, and writes a reset unless another node supplies a snapshot. The difference is
+// that it replays the log with the rules of package migrate, so its reset has the old sessions.
+//
+// The guesses are stored in the heads, where the released versions keep theirs. The replay
+// therefore continues from an old view, and an old version can reopen the view after a refusal.
+
+// migrationRule applies the decisions of package migrate to the view.
+type migrationRule struct {
+	origin int64 // see queue.origin
+}
+
+func (m migrationRule) stepOf(x *txn, r *record) *migrate.Step {
+	s := &migrate.Step{
+		Nodes: x, Origin: m.origin, OriginTime: x.firstTime,
+		Offset: x.rec.Offset, Time: x.rec.Time, Writer: r.node, Base: r.base, BaseTime: r.baseTime, IsState: r.kind == kindState,
+	}
+	var source head
+	if d := newDecoder(r.body); s.IsState && source.decode(d.Bytes()) == nil {
+		s.Source = source.migrationKey()
+	}
+	return s
+}
+
+func (h *head) migrationKey() *migrate.Key {
+	if h == nil {
+		return nil
+	}
+	return &migrate.Key{Last: h.last, Time: h.time, Since: h.since, Guess: h.guess}
+}
+
+func (m migrationRule) checkKey(x *txn, r *record, h *head, o *outcome) (bool, error) {
+	step, prev := m.stepOf(x, r), o.before
+	uncertain := step.IsUncertain(prev.migrationKey())
+	if !uncertain && x.isStateRequest(r) {
+		return false, nil
+	}
+	lost := x.isHistoryLost(r, prev)
+	if prev != nil && prev.guess.Uncertain {
+		lost = prev.last == none && x.isAlive(r.node) && !step.IsHistoryKnown()
+	}
+	if lost {
+		if err := x.discardHistory(r.key, h); err != nil {
+			return false, err
+		}
+	}
+	switch {
+	case uncertain:
+		return m.guessBase(x, step, r.key, prev, h)
+	case h.isBase(r) || x.endsFork(r, h):
+		step.NoteAccepted(&h.guess)
+		return true, nil
+	case prev != nil && x.isAlive(r.node):
+		if noted := *prev; step.NoteRejected(&noted.guess) {
+			return false, x.put(r.key, prev, &noted)
+		}
+	}
+	return false, nil
+}
+
+func (m migrationRule) guessBase(x *txn, step *migrate.Step, key string, prev, h *head) (bool, error) {
+	k := h.migrationKey()
+	decision := step.GuessBase(k)
+	h.guess = k.Guess
+	switch decision {
+	case migrate.Accept:
+		return true, nil
+	case migrate.Discard:
+		h.last, h.owner, h.prevOwner, h.wills, h.shutdownWill = none, 0, 0, nil, false
+		if err := x.removeAll(key); err != nil {
+			return false, err
+		}
+	}
+	return false, m.putUncertain(x, key, prev, h)
+}
+
+// putUncertain stores the head of an uncertain key. Without a state, it expires like a tombstone.
+func (migrationRule) putUncertain(x *txn, key string, prev, h *head) error {
+	if h.last == none {
+		h.tombstone, h.time = true, x.rec.Time
+	}
+	return x.put(key, prev, h)
+}
+
+func (m migrationRule) checkHeartbeat(x *txn, r *record, p *peer) bool {
+	if r.base != p.last && m.stepOf(x, r).MayAssumeBase(p.assumedBase) {
+		p.assumedBase = r.base
+		return true
+	}
+	return r.base == p.last
+}
+
+func (m migrationRule) checkFence(x *txn, r *record, node uint64, p *peer) (bool, error) {
+	switch step := m.stepOf(x, r); {
+	case step.CanValidateFence(p.last):
+		return m.checkHeartbeat(x, r, p), nil
+	case !step.MayHaveFenced():
+		return false, nil
+	}
+	if err := x.eachOwned(node, func(key string) error { return m.distrust(x, key) }); err != nil {
+		return false, err
+	}
+	return false, x.fenceShares(node, func(filter string, _ *share) error { return m.distrust(x, shareName(filter)) })
+}
+
+// distrust discards everything about a key except the offset of its last record.
+func (m migrationRule) distrust(x *txn, key string) error {
+	prev, err := x.head(key)
+	if err != nil || prev == nil {
+		return err
+	}
+	h := x.newHead()
+	h.guess = migrate.Distrust(prev.last)
+	return errors.Join(x.removeAll(key), m.putUncertain(x, key, prev, &h))
+}
+
+// maxListedKeys limits how many keys the refusal of a migration names.
+const maxListedKeys = 20
+
+// checkMigrationLocked returns ErrUpgrade if a reset of the queue would lack keys that were
+// recently in use. Their clients would get empty sessions, which no old view could replace
+// afterwards. readMu must be held.
+func (qu *queue) checkMigrationLocked(now time.Time) error {
+	if qu.snapshots.status != migrating || qu.opts.Finalize {
+		return nil
+	}
+	for node, a := range qu.snapshots.others {
+		// a node of version 0.3 is already serving these clients, and would write the reset itself
+		if p := qu.peers[node]; p != nil && !p.fenced && p.rules == snapshotRules && now.Sub(a.readAt) < qu.opts.FenceAfter/2 {
+			return nil
+		}
+	}
+	var listed []string
+	unknown := 0
+	err := kv.Each(qu.view.db, queueKey(keyTombstone, uint16(qu.number)), func(dbKey, _ []byte) error {
+		_, key := splitNumber(dbKey)
+		h, err := qu.view.headOf(key)
+		if err != nil || h.last != none {
+			return err
+		}
+		if saved, err := qu.view.savedStateOf(qu.number, key); err != nil || saved != nil {
+			return err
+		}
+		if filter, ok := shareFilter(key); ok {
+			key = filter
+		}
+		unknown++
+		if unknown <= maxListedKeys {
+			listed = append(listed, key)
+		}
+		return nil
+	})
+	if err != nil || unknown == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: RocketMQ has deleted the history of %d clients or groups in queue %d, including %.200q; "+
+		"first start a node that has its old dataDir, or set finalizeUpgrade=true to continue without them",
+		ErrUpgrade, unknown, qu.number, listed)
+}

@@ -1,0 +1,258 @@
+package sessionlog
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+)
+
+// peer is an entry in a queue's node table, which lists the nodes that have written to the queue.
+type peer struct {
+	last        int64  // offset of the node's last accepted heartbeat, or none
+	assumedBase int64  // the trimmed base that a migration assumed to be correct, or none
+	time        int64  // store time of its last heartbeat or of its fence, in Unix milliseconds
+	origin      int64  // the node has read nothing below this offset (package migrate)
+	process     uint64 // ID of the node's process, or 0 if no heartbeat has been read
+	fenced      bool
+	// rules is the version of the validation rules that the node's heartbeats announce, or 0 if
+	// they announce none.
+	rules int64
+
+	// The remaining fields use this process's clock and are not persisted.
+	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
+	lastAccepted     time.Time // when its last new heartbeat was read
+	lastFenceAttempt time.Time // when this process last appended a fence for it
+}
+
+// rules is the version of the validation rules that this code implements. Nodes of different
+// versions must reach the same results, so a new rule applies only from the record at which every
+// live node supports it (txn.AllSupportRules). The versions added these rules:
+//
+//	1	corrections of a guessed state, and the loss of a history that was partly read
+//	2	fences of a node whose heartbeats were trimmed
+//	3	fences after a repeated heartbeat
+//	4	corrections that are based on a rejected record; state requests are never accepted
+//	5	second bases
+//	6	snapshots, which do not affect validation
+//	7	ordered groups; the node also never serves a guessed state
+//	8	queues that move to another broker, which does not affect validation
+const (
+	rules         = 8
+	snapshotRules = 6
+	orderRules    = 7
+	moveRules     = 8
+)
+
+// maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
+// read back. The time is limited because every takeover from such a node has to wait for the
+// handoff timeout.
+const maxHeartbeatLag = 30 * time.Second
+
+// fencedPeerTTL is the minimum time for which a fenced node is remembered, in milliseconds of log
+// time. If one of its records arrives even later, that record is validated by its base alone.
+const fencedPeerTTL = 24 * 3600 * 1000
+
+func (p *peer) encode(b []byte) []byte {
+	var flags byte
+	if p.fenced {
+		flags = 1
+	}
+	b = binary.AppendVarint(binary.AppendVarint(append(b, flags), p.last), p.assumedBase)
+	b = binary.BigEndian.AppendUint64(binary.AppendVarint(binary.AppendVarint(b, p.time), p.origin), p.process)
+	return binary.AppendVarint(b, p.rules)
+}
+
+func (p *peer) decode(b []byte) error {
+	if len(b) == 0 {
+		return errShort
+	}
+	p.fenced = b[0]&1 != 0
+	d := newDecoder(b[1:])
+	p.last, p.assumedBase, p.time, p.origin = d.Int(), d.Int(), d.Int(), d.Int()
+	p.process = d.uint64()
+	if len(d.B) > 0 { // earlier versions do not write this field
+		p.rules = d.Int()
+	}
+	return d.Err
+}
+
+// peerOf returns a node's entry in the node table, adding it if necessary. A node needs an entry
+// even before its first heartbeat, because it may already own keys and must be fenced if it dies.
+func (x *txn) peerOf(node uint64) (*peer, error) {
+	if p := x.peers[node]; p != nil {
+		return p, nil
+	}
+	p := &peer{last: none, assumedBase: none, time: x.rec.Time, lastSeen: x.now, lastAccepted: x.now}
+	x.peers[node] = p
+	return p, x.putPeer(node, p)
+}
+
+// addPeer ensures that a node is in the node table.
+func (x *txn) addPeer(node uint64) error {
+	_, err := x.peerOf(node)
+	return err
+}
+
+// forgetFencedPeers removes the nodes that were fenced at least fencedPeerTTL ago. It is called at
+// the begin record of a snapshot, so that all nodes do it at the same offset.
+func (x *txn) forgetFencedPeers() error {
+	for node, p := range x.peers {
+		if p.fenced && x.clock-p.time >= fencedPeerTTL {
+			delete(x.peers, node)
+			if err := x.Delete(numberKey(keyPeer, x.q, node, "")); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (x *txn) putPeer(node uint64, p *peer) error {
+	return x.Set(numberKey(keyPeer, x.q, node, ""), p.encode(nil))
+}
+
+// isAlive reports whether a node may own keys, which is true until it is fenced.
+func (x *txn) isAlive(node uint64) bool {
+	if node == 0 {
+		return false
+	}
+	p := x.peers[node]
+	return p == nil || !p.fenced // an unknown node has not sent its first heartbeat yet
+}
+
+// mayPublish reports whether a node that has claimed a will is still alive and may publish it. A
+// claim adds the claimant to the node table (see txn.put), so an unknown node must have been fenced
+// more than fencedPeerTTL ago.
+func mayPublish(peers map[uint64]*peer, node uint64) bool {
+	p := peers[node]
+	return p != nil && !p.fenced
+}
+
+// applyHeartbeat validates and applies a heartbeat. It reports whether the heartbeat was accepted.
+func (x *txn) applyHeartbeat(r *record) (bool, error) {
+	p, err := x.peerOf(r.node)
+	if err != nil || p.fenced {
+		return false, err
+	}
+	if !x.rule.checkHeartbeat(x, r, p) {
+		if x.now.Sub(p.lastAccepted) < maxHeartbeatLag {
+			// the node is alive, but repeats its heartbeat because it has not read it back yet
+			p.lastSeen = x.now
+		}
+		return false, nil
+	}
+	p.last, p.time, p.origin, p.lastSeen, p.lastAccepted = x.rec.Offset, x.rec.Time, r.baseTime, x.now, x.now
+	if p.process == 0 {
+		p.process = processOf(r)
+	}
+	d := newDecoder(r.body)
+	v := d.Positions()
+	decoded := d.Err == nil
+	p.rules = d.Int() // 0 if the body ends before this field
+	if err := x.putPeer(r.node, p); err != nil {
+		return false, err
+	}
+	if decoded && len(v) > 0 {
+		return true, x.MergeCheckpoint(x.rec, v)
+	}
+	return true, nil
+}
+
+// applyFence validates and applies a fence record, and reports whether it was accepted. A fence is
+// accepted only if its base is the fenced node's last heartbeat. A node that fences itself at
+// shutdown is exempt, because it knows that it is gone and a duplicate of its fence is harmless.
+func (x *txn) applyFence(r *record) (bool, error) {
+	if len(r.key) != 8 {
+		return false, nil
+	}
+	node := binary.BigEndian.Uint64([]byte(r.key))
+	p, err := x.peerOf(node)
+	if err != nil || p.fenced {
+		return false, err
+	}
+	if r.node != node {
+		if valid, err := x.rule.checkFence(x, r, node, p); err != nil || !valid {
+			return false, err
+		}
+	}
+	p.fenced, p.time = true, x.rec.Time
+	if err := x.eachOwned(node, x.orphanOne); err != nil {
+		return false, err
+	}
+	if err := x.fenceShares(node, x.putShare); err != nil {
+		return false, err
+	}
+	if err := x.DeleteCheckpoint(int64(node)); err != nil {
+		return false, err
+	}
+	return true, x.putPeer(node, p)
+}
+
+// orphanChunk is the number of keys released per batch when a node is fenced. It bounds the memory
+// needed for a node with many clients.
+const orphanChunk = 1000
+
+// eachOwned calls disown for each key that a node owns. disown must end that ownership, or the loop
+// would not terminate.
+func (x *txn) eachOwned(node uint64, disown func(key string) error) error {
+	prefix := numberKey(keyOwned, x.q, node, "")
+	for {
+		var keys []string
+		err := x.Each(prefix, func(dbKey, _ []byte) error {
+			if len(keys) == orphanChunk {
+				return kv.Stop
+			}
+			_, key := splitNumber(dbKey)
+			keys = append(keys, key)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if err := disown(key); err != nil {
+				return err
+			}
+		}
+		if len(keys) < orphanChunk {
+			return nil
+		}
+		// after a crash, the fence is replayed and handles the remaining keys
+		if err := x.Apply(); err != nil {
+			return err
+		}
+	}
+}
+
+// orphanOne releases a key whose owner has been fenced, and stores the updated head.
+func (x *txn) orphanOne(key string) error {
+	prev, err := x.head(key)
+	if err != nil || prev == nil {
+		return err
+	}
+	h := *prev
+	if err := x.orphan(key, &h); err != nil {
+		return err
+	}
+	return x.put(key, prev, &h)
+}
+
+// orphan ends the ownership of a key whose owner will not report the session's position, and treats
+// the connection as lost. The caller must store h.
+func (x *txn) orphan(key string, h *head) error {
+	session, err := x.Head(key)
+	if err != nil {
+		return err
+	}
+	x.decideWills(h, true)
+	h.owner, h.prevOwner, h.tombstone = 0, 0, session == nil && len(h.wills) == 0
+	if session == nil || !session.Connected {
+		return nil
+	}
+	h.unclean = true
+	if err := x.ApplyFinalCheckpoint(key); err != nil {
+		return err
+	}
+	return x.MarkConnectionLost(x.rec, key)
+}

@@ -1,0 +1,231 @@
+package sessionlog
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// advanceChains passes records that have been applied to the chains, and runs the effects.
+func (w *writer) advanceChains(q int, read []readRecord) {
+	var e effects
+	w.mu.Lock()
+	for i := 0; i < len(read) && !w.closed; i++ {
+		w.advanceChainsLocked(q, &read[i], &e)
+	}
+	w.mu.Unlock()
+	e.run(w.env)
+}
+
+// advanceChainsLocked updates this node's chains for a record that has been applied. mu must be
+// held.
+func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
+	switch {
+	case rec.kind == kindSnapshot || rec.unsynced:
+		return
+	// The queue is being reread, and the chains catch up when it reaches the end
+	// (reopenChainsLocked).
+	case !w.local[q].ready:
+		if ch := w.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq &&
+			ch.inFlight.readBack == nil {
+			ch.inFlight.readBack = &rec.outcome
+		}
+		return
+	case rec.fencesSelf:
+		w.onFenced(q, rec.mine, e)
+		w.notifyGroups(rec, e)
+		return
+	case rec.kind == kindHeartbeat && rec.mine:
+		w.resendOvertaken(q, rec.seq, e)
+	// a node that fences itself has shut down gracefully
+	case rec.kind == kindFence && rec.accepted && rec.key != nodeKey(rec.node):
+		w.log.Warn("node declared dead because its heartbeats timed out", "queue", q, "deadNode", hex.EncodeToString([]byte(rec.key)),
+			"hint", "its clients' sessions can be taken over")
+	}
+	defer w.notifyGroups(rec, e)
+	if rec.kind == kindHeartbeat || rec.kind == kindFence {
+		return
+	}
+	ch := w.chains[rec.key]
+	own := ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq
+	if ch != nil && rec.accepted {
+		ch.head = *rec.after
+	} else if own { // rejected, because its base was outdated
+		ch.head = head{last: none}
+		if rec.before != nil {
+			ch.head = *rec.before
+		}
+	}
+	if own {
+		w.onReadBack(ch, &rec.outcome, e)
+	} else if h := rec.currentHead(); h != nil && h.owner == w.local[q].nodeID &&
+		((rec.kind == kindConnect && rec.accepted) || rec.kind == kindState) {
+		w.releaseStray(rec.key, h, e)
+	}
+	if ch != nil && rec.accepted && w.chains[rec.key] == ch {
+		w.onAccepted(ch, rec, e)
+	}
+	w.notifySuperseded(q, rec, ch, e)
+}
+
+// notifySuperseded schedules the call to Options.Superseded, if the record calls for one. ch may be
+// nil.
+func (w *writer) notifySuperseded(q int, rec *readRecord, ch *chain, e *effects) {
+	switch {
+	case w.opts.Superseded == nil || rec.mine || !rec.accepted || (rec.kind != kindConnect && rec.kind != kindWill):
+	case rec.after.owner == w.local[q].nodeID:
+	// an announced connection is served before its record is read, so it may be the newer one
+	case ch != nil && ch.role == roleConnecting && ch.request.done == nil:
+	default:
+		e.call(func() { w.opts.Superseded(rec.key) })
+	}
+}
+
+// notifyGroups schedules a call to Options.Shared for each group that the record has changed.
+func (w *writer) notifyGroups(rec *readRecord, e *effects) {
+	for i := range rec.shares {
+		filter := rec.shares[i].filter
+		e.call(func() { w.opts.Shared(filter) })
+	}
+}
+
+// onFenced is called when this node has been fenced in queue q, and therefore no longer owns any
+// key there. left is true if the node fenced itself (see Leave).
+func (w *writer) onFenced(q int, left bool, e *effects) {
+	if !left {
+		w.log.Error("this node was declared dead by other nodes; disconnecting its clients", "queue", q,
+			"hint", "it did not write heartbeats to the session log in time; check for a paused process or a slow broker")
+	}
+	// Drop the appends that earlier records of this batch have produced. They may carry the new
+	// node ID but rely on ownership that the old ID held.
+	e.appends = nil
+	for _, ch := range w.listChainsLocked(q) {
+		// the record carries the old ID, so it will be ignored when it is read back
+		w.cancelInFlight(ch, e)
+		// an approximation; if it is wrong, the next record is rejected and retried
+		ch.head.owner, ch.head.prevOwner = 0, 0
+		if ch.role == roleWaiting {
+			w.yieldConnect(ch, e)
+		} else {
+			w.loseOwnership(ch, w.opts.Orphaned, e)
+		}
+		w.advance(ch, e)
+	}
+}
+
+// cancelInFlight stops waiting for the chain's in-flight record. Its changes are queued again,
+// unless a newer connection is already acquiring the client ID, in which case they are rejected.
+func (w *writer) cancelInFlight(ch *chain, e *effects) {
+	f := ch.inFlight
+	if f == nil {
+		return
+	}
+	ch.inFlight = nil
+	if f.kind == kindWill {
+		ch.willSteps = append(f.items, ch.willSteps...)
+		return
+	}
+	if ch.role == roleConnecting || ch.role == roleWaiting {
+		for i := range f.items {
+			w.completeChange(&f.items[i], false, ch.key, e)
+		}
+		return
+	}
+	ch.queued = append(f.items, ch.queued...)
+}
+
+// resendOvertaken is called when this node has read back its heartbeat with sequence number seq. A
+// record that was appended before that heartbeat and is still in flight may be lost, because a
+// truncation also removes records that no node has read yet. Such records are appended again. They
+// are unchanged, so at most one copy of each is accepted.
+func (w *writer) resendOvertaken(q int, seq uint64, e *effects) {
+	list := w.local[q].sent
+	var inFlight []sentRecord
+	n := 0
+	for ; n < len(list) && list[n].f.seq < seq; n++ {
+		if s := list[n]; s.ch.inFlight == s.f {
+			s.f.appendTo(q, e)
+			inFlight = append(inFlight, s)
+		}
+	}
+	inFlight = append(inFlight, list[n:]...)
+	w.local[q].sent = inFlight
+}
+
+// onReadBack is called when the chain's in-flight record has been read back with outcome o.
+func (w *writer) onReadBack(ch *chain, o *outcome, e *effects) {
+	f := ch.inFlight
+	ch.inFlight = nil
+	w.local[ch.q].trimSent()
+	if !o.accepted {
+		w.reconcile(ch, e)
+	}
+	w.noteWills(ch, f, o)
+	switch {
+	case f.withdraws:
+	case f.kind == kindConnect:
+		// ignore the record if its request was abandoned and a newer one is waiting
+		if ch.role == roleConnecting && f.request == ch.request {
+			w.onConnectReadBack(ch, o, e)
+		}
+	case f.kind == kindChanges:
+		w.onChangesReadBack(ch, f, o.accepted, e)
+	case f.kind == kindWill:
+		w.onWillsReadBack(ch, f, o.accepted, e)
+	case f.kind == kindFinal:
+		if ch.role == roleHandingOff && (o.accepted || ch.head.prevOwner != w.local[ch.q].nodeID) {
+			w.finishHandoff(ch, e)
+			return
+		}
+	case f.kind == kindLeft:
+		// the role has changed if a local connection has requested the client ID in the meantime
+		if ch.role == roleReleasing {
+			ch.role = roleOutsider
+		}
+	// another node's record came first, but that node may have had an older state
+	case f.kind == kindState && !o.accepted:
+		w.findLostLocked(ch)
+	}
+	if ch.inFlight == nil {
+		w.reconcile(ch, e)
+	}
+	w.advance(ch, e)
+}
+
+// onChangesReadBack completes or retries the changes in a record that has been read back.
+func (w *writer) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, e *effects) {
+	// No other record came first, so an immediate retry could be rejected forever.
+	if _, isGroup := shareFilter(ch.key); isGroup && !valid && f.base == ch.head.last {
+		err := fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrUnavailable)
+		for i := range f.items {
+			w.untrackPending(ch.q, &f.items[i])
+			e.call(func() { f.items[i].notifyCaller(err) })
+		}
+		return
+	}
+	// another node's record came first, but this node may still write
+	if !valid && !f.stale && w.mayChange(ch) {
+		ch.queued = append(f.items, ch.queued...)
+		return
+	}
+	ended := false
+	for i := range f.items {
+		it := &f.items[i]
+		ends := it.endsConnection()
+		if !valid && ch.role == roleHandingOff && ends {
+			ch.final = it
+			w.untrackPending(ch.q, it)
+			continue
+		}
+		w.completeChange(it, valid, ch.key, e)
+		ended = ended || ends
+	}
+	// any changes queued after the rejected ones are stale too
+	if !valid && ch.role == roleOutsider {
+		w.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
+	}
+	if valid && ended && (ch.role == roleOwner || ch.role == roleHandingOff) {
+		ch.role = roleOutsider
+	}
+}

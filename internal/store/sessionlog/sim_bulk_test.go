@@ -1,0 +1,24 @@
+//go:build !race || bulk
+
+package sessionlog
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// With an even seed the log may lose records. See eraOf for which versions the nodes run.
+func TestSimulation(t *testing.T) {
+	total := new(simTotal)
+	defer func() { t.Log(total) }()
+	seeds := testutil.Seeds(t, 6, 18)
+	for _, seed := range seeds {
+		simulate(t, seed, total)
+	}
+	end := time.Now().Add(*simDuration)
+	for seed := seeds[len(seeds)-1] + 1; (time.Now().Before(end) || total.seeds < *simSeeds) && total.failed < 10; seed++ {
+		simulate(t, seed, total)
+	}
+}

@@ -1,0 +1,227 @@
+package sessionlog
+
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// willFinder finds the wills that this node should publish and the sessions that it should expire.
+// Both depend on which nodes are alive, and wait for the same grace period.
+type willFinder struct {
+	*env
+	view   *localView
+	writer *writer
+	queues queueSet
+}
+
+// claimGrace is how long a will must have been due before nodes other than the responsible one may
+// claim it. The responsible node may be overloaded, or may not publish wills at all
+// (enableMetaModule=false).
+const claimGrace = time.Second
+
+// ownerGrace replaces claimGrace while the client is connected to a live node, which may be about
+// to withdraw the will.
+const ownerGrace = 5 * time.Second
+
+// PendingWills lists the wills that this node should publish; see store.Store.
+func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
+	done, err := f.view.keeper.Use()
+	if err != nil {
+		return nil, "", err
+	}
+	defer done()
+	if from == "" {
+		list, err = f.dueWillsInSessions(now, max)
+		if err != nil {
+			return nil, "", err
+		}
+		from = string(keyDueWills)
+	}
+	err = kv.Range(f.view.db, []byte(from), []byte{keyDueWills + 1}, func(dbKey, _ []byte) error {
+		if len(list) >= max {
+			next = string(dbKey)
+			return kv.Stop
+		}
+		list, err = f.collectPendingWills(string(dbKey[3:]), now, list)
+		return err
+	})
+	return list, next, err
+}
+
+// dueWillsInSessions lists the due wills that are still part of their sessions and that this node
+// may claim.
+func (f *willFinder) dueWillsInSessions(now time.Time, max int) (list []store.PendingWill, err error) {
+	sessions, err := view.LoadWillsDue(f.view.db, now, max, f.skipInGrace(now))
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sessions {
+		mine, err := f.mayClaim(s.Client, s.WillAt, now)
+		if err != nil {
+			return nil, err
+		}
+		if mine {
+			list = append(list, store.PendingWill{Client: s.Client, Principal: s.Principal, Will: s.Will, Stopped: s.Stopped})
+		}
+	}
+	return list, nil
+}
+
+// collectPendingWills appends the key's pending wills to the given list, if this node has claimed
+// them or may claim them.
+func (f *willFinder) collectPendingWills(key string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
+	if store.IsDelayedKey(key) { // the owner of its lane publishes it, in order
+		return list, nil
+	}
+	h, err := f.view.headOf(key)
+	if err != nil || f.writer.checkReady(key) != nil {
+		return list, err
+	}
+	for i := range h.wills {
+		w := &h.wills[i]
+		if w.undecided {
+			continue
+		}
+		mine, other := f.claimStatus(key, w.claimant)
+		if !mine && !other {
+			mine, err = f.mayClaim(key, w.dueAt, now)
+			if err != nil {
+				return nil, err
+			}
+		}
+		if mine {
+			list = append(list, store.PendingWill{Client: key, Principal: h.principal, Will: &w.will})
+		}
+	}
+	return list, nil
+}
+
+// EarlierWills lists the pending wills of a client's earlier connections; see store.Store.
+func (f *willFinder) EarlierWills(client string) (list []store.PendingWill, err error) {
+	h, err := f.view.lookUp(client)
+	if err == nil {
+		err = f.writer.checkReady(client)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i := range h.wills {
+		w := &h.wills[i]
+		_, elsewhere := f.claimStatus(client, w.claimant)
+		busy := w.undecided || elsewhere || f.writer.isSettlingWills(client)
+		list = append(list, store.PendingWill{Client: client, Principal: h.principal, Will: &w.will, Busy: busy})
+	}
+	return list, nil
+}
+
+// skipInGrace returns a view.Skip that skips the sessions whose clients may still reconnect after a
+// node crash.
+func (f *willFinder) skipInGrace(now time.Time) view.Skip {
+	return func(key string) (bool, error) { return f.awaitsClient(key, now.UnixMilli()) }
+}
+
+// claimStatus reports whether the claimant of a key's will is this node, or another node that is
+// still alive.
+func (f *willFinder) claimStatus(key string, claimant uint64) (mine, other bool) {
+	q := f.queueOf(key)
+	qu := &f.queues[q]
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	if claimant == 0 || claimant == f.writer.nodeID(q) {
+		return claimant != 0, false
+	}
+	return false, mayPublish(qu.peers, claimant)
+}
+
+// mayClaim reports whether this node may claim a will that has been due since the given time, in
+// Unix milliseconds.
+func (f *willFinder) mayClaim(key string, since int64, now time.Time) (bool, error) {
+	qu := f.queues.of(key)
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	if !qu.serving || f.writer.isSettlingWills(key) {
+		return false, nil
+	}
+	h, err := f.view.headOf(key)
+	grace := claimGrace
+	if h.owner != 0 {
+		grace = ownerGrace
+	}
+	return qu.isResponsibleLocked(key, &h) || now.UnixMilli()-since >= grace.Milliseconds(), err
+}
+
+// WillStatus looks up a will that is pending or can be claimed from its session. It returns the
+// will's current claim, if any, and whether this node holds that claim. ok is false if there is no
+// such will.
+func (f *willFinder) WillStatus(client string, id uint64) (claim Claim, mine, ok bool, err error) {
+	done, err := f.view.keeper.Use()
+	if err != nil {
+		return Claim{}, false, false, err
+	}
+	defer done()
+	h, err := f.view.headOf(client)
+	if err == nil {
+		err = f.writer.checkReady(client)
+	}
+	if err != nil {
+		return Claim{}, false, false, err
+	}
+	if i := h.findDueWill(id); i >= 0 {
+		w := &h.wills[i]
+		mine, _ := f.claimStatus(client, w.claimant)
+		return w.Claim, mine, true, nil
+	}
+	s, _, err := view.Load(f.view.db, client)
+	if err != nil {
+		return Claim{}, false, false, err
+	}
+	return Claim{}, false, s != nil && s.Will != nil && s.Will.ID == id, nil
+}
+
+// awaitsClient reports whether a session lost its node so recently that neither its will nor its
+// expiry is due yet.
+func (f *willFinder) awaitsClient(key string, now int64) (bool, error) {
+	if f.opts.WillGrace == 0 {
+		return false, nil
+	}
+	session, err := view.HeadOf(f.view.db, key)
+	if err != nil || session == nil || !session.Connected || session.WillDue == 0 {
+		return false, err
+	}
+	q := f.queueOf(key)
+	qu := &f.queues[q]
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	p := qu.peers[uint64(session.Run)]
+	return p != nil && p.fenced && f.writer.isInGrace(q, p, now), nil
+}
+
+// Expired lists up to max client IDs whose sessions have expired by the given time. It lists only
+// the sessions that this node is responsible for removing. One node is responsible for each client
+// ID.
+func (f *willFinder) Expired(now time.Time, max int) ([]string, error) {
+	done, err := f.view.keeper.Use()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	keys, err := view.Expired(f.view.db, now, max, f.skipInGrace(now))
+	if err != nil {
+		return nil, err
+	}
+	n := 0
+	for _, key := range keys {
+		h, err := f.view.headOf(key)
+		if err != nil {
+			return nil, err
+		}
+		if f.queues.of(key).isResponsible(key, &h) {
+			keys[n] = key
+			n++
+		}
+	}
+	return keys[:n], nil
+}
