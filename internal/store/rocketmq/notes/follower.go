@@ -191,7 +191,7 @@ func (f *Follower) awaitRound(ctx context.Context) (end int64, err error) {
 func (f *Follower) readBack(ctx context.Context, offset int64) {
 	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
 	defer cancel()
-	for wait := time.Millisecond; !f.IsFailing(); wait *= 2 {
+	for wait := time.Millisecond; ; wait *= 2 {
 		if end, err := f.awaitRound(ctx); err != nil || end > offset {
 			return
 		}

@@ -35,7 +35,7 @@ type KeepOptions struct {
 
 // Keeper keeps a whole copy of a list on every broker. It merges all notes into the list, which
 // thus knows what each broker holds, and writes the entries that a broker lacks or will delete
-// soon. An entry counts as stored only once it has been read back.
+// soon. An entry counts as stored once it has been read back, but see Options.TrustWrites.
 type Keeper struct {
 	opts     KeepOptions
 	topic    *Topic
@@ -65,7 +65,12 @@ func (k *Keeper) Write(ctx context.Context, q *cluster.Queue, notes iter.Seq[[]b
 		if err != nil {
 			return fmt.Errorf("write to %s on %w", q.Name.Topic, err)
 		}
-		k.topic.Follow(q).readBack(ctx, offset)
+
+		if f := k.topic.Follow(q); k.topic.opts.TrustWrites && f.IsFailing() {
+			k.list.Merge(q.Broker.Name, note, time.Now().UnixMilli())
+		} else {
+			f.readBack(ctx, offset)
+		}
 	}
 	return nil
 }
@@ -93,7 +98,7 @@ func (k *Keeper) CopyTo(ctx context.Context, q *cluster.Queue) error {
 // renew writes the entries that q has not stored after the given time. It reads first, because
 // another node may have written them.
 func (k *Keeper) renew(ctx context.Context, q *cluster.Queue, after int64) error {
-	if err := k.topic.Follow(q).CatchUp(ctx); err != nil {
+	if err := k.topic.Follow(q).CatchUp(ctx); err != nil && !k.topic.opts.TrustWrites {
 		return err
 	}
 	return k.Write(ctx, q, k.list.Unshared(q.Broker.Name, after))
@@ -115,6 +120,7 @@ func (k *Keeper) keepRenewing(q *cluster.Queue) {
 			after = 0
 		}
 
+		isRead := k.topic.Follow(q).Err() == nil
 		var err error
 		if k.lacksEntries(q, after) {
 			err = k.renew(ctx, q, after)
@@ -123,7 +129,9 @@ func (k *Keeper) keepRenewing(q *cluster.Queue) {
 		k.errs[q] = err
 		k.mu.Unlock()
 
-		renewed = cutoff
+		if isRead { // Otherwise, the queue may have old entries that the list has yet to get.
+			renewed = cutoff
+		}
 		if err != nil && ctx.Err() == nil {
 			renewed = 0
 			k.reportFailure()

@@ -10,6 +10,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -63,7 +65,7 @@ func TestLossIsNoticed(t *testing.T) {
 func TestReconnect(t *testing.T) {
 	for reread, want := range map[bool]string{false: "", true: "lost 1"} {
 		inBothModes(t, func(t *testing.T, o Options) {
-			o.RereadOnReconnect = reread
+			o.TrustWrites = reread
 			w := newWorld(t, o)
 			w.write("1")
 			f := w.Follow(w.a)
@@ -102,11 +104,8 @@ func TestCatchUpKeepsTheLongPoll(t *testing.T) {
 func TestKeep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
-		list, err := ban.Open("", time.Now)
-		testutil.Must(t, err)
-		testutil.Must(t, list.AddAutomatic(ban.Key{Kind: ban.Client, Value: "c"}, "", time.Hour))
 		var cutoff, failures atomic.Int64
-		k := w.Keep(list, KeepOptions{
+		k := w.Keep(newBans(t, "c"), KeepOptions{
 			Tag: "LIST", Interval: time.Second,
 			Cutoff: func(*cluster.Broker) int64 { return cutoff.Load() }, Failed: func(error) { failures.Add(1) },
 		})
@@ -142,6 +141,61 @@ func TestKeep(t *testing.T) {
 		pulls := w.count(testkit.CodePull)
 		pass(cluster.LongPollTimeout)
 		w.requireCount("pulls while idle", pulls, 4) // a long poll and a verification per broker
+	})
+}
+
+func newBans(t *testing.T, clients ...string) *ban.List {
+	list, err := ban.Open("", time.Now)
+	testutil.Must(t, err)
+	for _, id := range clients {
+		testutil.Must(t, list.AddAutomatic(ban.Key{Kind: ban.Client, Value: id}, "", time.Hour))
+	}
+	return list
+}
+
+func TestKeepWhileReadsFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{TrustWrites: true})
+		for note := range newBans(t, "old").Unshared("a", 0) {
+			w.write(string(note))
+		}
+		pass(time.Second)
+		cutoff := time.Now().UnixMilli()
+		requireStored := func(why string, want int) {
+			t.Helper()
+			pass(time.Minute)
+			if got := len(w.brokers.Broker("a").Appended()); got != want {
+				t.Fatalf("the broker has %d notes, want %d: %s", got, want, why)
+			}
+		}
+
+		w.count(testkit.CodePull, "a")
+		o := KeepOptions{Tag: testTag, Interval: time.Second, Cutoff: func(*cluster.Broker) int64 { return cutoff }}
+		w.Keep(newBans(t, "new"), o).StartRenewing()
+		w.Follow(w.a)
+		requireStored("the new ban is written once", 2)
+
+		w.brokers.On(nil)
+		requireStored("the old ban is renewed as soon as it has been read", 3)
+	})
+}
+
+func TestUnreadableNoteHoldsUpNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{TrustWrites: true})
+		w.Follow(w.a)
+		w.write("1")
+		w.requireEvents("1")
+
+		w.brokers.On(func(_ *testkit.ElasticBroker, r *remotingtest.Request) bool {
+			isOld := r.Code == testkit.CodePull && r.Fields["queueOffset"] == "0"
+			if isOld {
+				r.Reply(remoting.CodeSystemError, "the disk has failed", nil, nil)
+			}
+			return isOld
+		})
+		w.write("2")
+		w.requireEvents("2")
 	})
 }
 

@@ -105,13 +105,16 @@ func (r *reader) verify(ctx context.Context, res *remoting.PullResult) (intact b
 	reconnected := r.conn != 0 && r.conn != res.Generation
 	idle := !reconnected && res.MaxOffset == r.next
 	switch {
-	case res.MaxOffset < r.next, reconnected && r.topic.opts.RereadOnReconnect:
+	case res.MaxOffset < r.next, reconnected && r.topic.opts.TrustWrites:
 		return false, nil
 	case r.next == 0, idle && time.Since(r.verifiedAt) < verifyInterval:
 		return true, nil
 	}
 
 	previous, err := r.pull(ctx, r.next-1, 1)
+	if err != nil && r.topic.opts.TrustWrites && !cluster.IsUnreachable(err) {
+		return true, nil // An old message that the broker cannot serve must not hold up new notes.
+	}
 	if err != nil {
 		return false, err
 	}

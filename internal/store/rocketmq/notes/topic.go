@@ -46,10 +46,10 @@ type Options struct {
 	// AfterRead, if set, is called by the follower of q after each attempt to read to the end.
 	AfterRead func(q *cluster.Queue, err error)
 
-	// RereadOnReconnect treats a queue as lost after each reconnect. A topic needs this if its
-	// writers rely on a note without having read it back, because a broker that restarts can lose
-	// such a note and still have all that were read.
-	RereadOnReconnect bool
+	// TrustWrites is for a topic whose writers may rely on a note without having read it back, so
+	// that it keeps working while reads fail. A broker that restarts can lose such a note and still
+	// have all that were read, so a queue is treated as lost after each reconnect.
+	TrustWrites bool
 	// AcceptDamaged passes on notes with a wrong CRC, for handlers that can find the intact parts.
 	AcceptDamaged bool
 	// DeniedBackoff is how long Extend skips a broker that has refused to create the topic.

@@ -100,8 +100,8 @@ func New(o Options) *Registry {
 
 	t.Notes = notes.New(notes.Options{
 		Cluster: o.Cluster, IDs: o.IDs, Name: t.topic, Skipped: &o.Stats.NotRegistered, AfterRead: t.afterRead,
-		RereadOnReconnect: true,        // This is cheap, because there are few notes.
-		DeniedBackoff:     notes.Never, // After a refusal, the operator decides where topics are.
+		TrustWrites:   true,        // Rereading is cheap, because there are few notes.
+		DeniedBackoff: notes.Never, // After a refusal, the operator decides where topics are.
 	})
 	t.Notes.OnNote(firstLevelTag, t.handleFirstLevel)
 	t.Notes.OnNote(layoutTag, t.handleLayout)
