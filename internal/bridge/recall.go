@@ -83,7 +83,11 @@ func (s *retainedSync) handleRecalled(p *mqtt.Publish) {
 	if !mapped || source != string(p.Topic) || s.store.Admit(p, name) != nil || !p.Retain {
 		return
 	}
-	_, here, err := s.inspect(t)
+	rec, err := s.findRetained(name)
+	here := s.describe(rec)
+	// A value is recalled only once, so it must not lose to a change that is merely assumed.
+	pending, busy, unknown := s.findChanges(t)
+	here.Pending, here.Busy = pending && unknown == nil, busy
 	if sum := valueOf(name, p.Payload); err == nil && s.mirror.Recall(t, sum, here) {
 		err = s.store.RecoverRetained(p, name)
 		if err != nil {

@@ -295,8 +295,11 @@ func TestUnreadableBacklog(t *testing.T) {
 			s.unreadable.Store(true)
 			s.start(settings...)
 			s.retain("here/1", 1, "local")
+			s.retain("here/2", 1, "")
 			s.a.do(func() {
-				s.a.retained["here/1"], s.a.retained["there/1"] = "remote", "remote"
+				for _, name := range []string{"here/1", "here/2", "here/3", "there/1", "there/3"} {
+					s.a.retained[name] = "remote"
+				}
 				delete(s.a.retained, "there/2")
 			})
 
@@ -305,10 +308,14 @@ func TestUnreadableBacklog(t *testing.T) {
 			if got := s.retained()["here/1"]; got != "local" {
 				t.Errorf("the unsent change was replaced by %q", got)
 			}
+			if got := s.retained(); got["here/3"] != "remote" || got["there/1"] != "remote" || got["there/2"] != "" {
+				t.Errorf("topics without a local change do not follow the remote broker: %v", got)
+			}
 
 			s.unreadable.Store(false)
 			time.Sleep(time.Minute)
-			want["here/1"], want["there/1"] = "local", "remote"
+			want["here/1"], want["here/3"], want["there/1"], want["there/3"] = "local", "remote", "remote", "remote"
+			delete(want, "here/2")
 			delete(want, "there/2")
 			s.expectRetained(s.a, "after the backlog was read", want)
 		})

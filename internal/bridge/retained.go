@@ -52,8 +52,8 @@ func (s *retainedSync) findRetained(name string) (*store.Record, error) {
 	return rec, err
 }
 
-// findChanges returns the Pending and Busy of mirror.Local. If the backlog cannot be read, it
-// assumes a pending change, which keeps the local value, and also returns the error.
+// findChanges returns the Pending and Busy of mirror.Local. If the session cannot tell, it assumes
+// a pending change, which keeps the local value, and also returns the error.
 func (s *retainedSync) findChanges(t mirror.Topic) (pending, busy bool, err error) {
 	if !t.Out {
 		return false, false, nil

@@ -19,7 +19,7 @@ type consumers struct {
 	ids   map[string]int // above 1 while a consumer is being replaced
 	count atomic.Int64   // len(ids)
 	large largePayloads
-	// scans has an element for each page that Consumer.scan is reading
+	// scans has an element for each page that a limitedReader is reading
 	scans chan struct{}
 }
 

@@ -162,6 +162,7 @@ func (c *Consumer) scanImported(b store.Imported, visit func(*store.Record)) (fa
 	defer log.Unwatch(b.Topic)
 
 	scan := b.Scan(limitedReader{log, c.m.consumers.scans})
+	scan.StallTimeout = store.LongStallTimeout
 	for wrapped, err := range scan.Records(context.Background()) {
 		if err != nil {
 			return err
@@ -187,13 +188,14 @@ func (c *Consumer) HoldsQoS0(name string) bool {
 // HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the
 // retained message of a topic. It ignores the messages below from, and may read the log.
 //
-// An error means that the answer is unknown, because a part of the backlog cannot be read. The
-// errors end when that part is available again, or when the session has moved past it.
+// If the backlog cannot be read, the position of the topic's current value gives the answer. A
+// deletion leaves no such trace, so without a value the answer is unknown, which is an error.
 func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found bool, failure error) {
 	c.mu.Lock()
 	behind := slices.DeleteFunc(slices.Clone(c.out.cursors.List), func(p cursor.Cursor) bool { return p.Live })
 	waiting := c.out.resend.queuedMessagesLocked()
-	if c.out.hasImportedLocked() {
+	missesImported := c.importedErr != nil && c.out.hasImportedLocked()
+	if missesImported {
 		failure = c.importedErr
 	}
 	c.mu.Unlock()
@@ -220,7 +222,21 @@ func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found 
 			}
 		}
 	}
-	return false, failure
+	if failure == nil {
+		return false, nil
+	}
+
+	current, _, err := c.FindRetained(name, "")
+	if err != nil || len(current) == 0 {
+		return false, failure
+	}
+	// Neither an imported message nor a cursor that holds a time can be compared with a position.
+	rec := &current[0]
+	p := behind.Find(rec.Queue)
+	if !c.IsIncoming(rec) && (missesImported || (p != nil && p.Since != 0)) {
+		return false, failure
+	}
+	return isUnsent(rec), nil
 }
 
 // findFirstUnsent returns where the unsent messages of q begin. The messages in waiting are below

@@ -156,6 +156,7 @@ func wantUnsentRetained(t *testing.T, c *Consumer, name string, want bool, wantE
 func TestUnsentRetainedWithIncompleteScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, reads := newBrokerWithShortReads(t)
+		b.appendToLog(&store.Message{Topic: "t/old", Payload: []byte("old"), QoS: 1, Retain: true})
 		c := b.attachBridge()
 		reads.fails.Store(true)
 		wantUnsentRetained(t, c, "t/a", false, nil) // a session without a backlog needs no read
@@ -163,7 +164,9 @@ func TestUnsentRetainedWithIncompleteScan(t *testing.T) {
 		b.detachBridge(c)
 		b.appendToLog(&store.Message{Topic: "t/a", Payload: []byte("new"), QoS: 1, Retain: true})
 		c = b.attachBridge()
-		wantUnsentRetained(t, c, "t/a", false, store.ErrUnavailable)
+		wantUnsentRetained(t, c, "t/a", true, nil)
+		wantUnsentRetained(t, c, "t/old", false, nil)
+		wantUnsentRetained(t, c, "t/b", false, store.ErrUnavailable) // it may have been deleted
 
 		reads.fails.Store(false)
 		wantUnsentRetained(t, c, "t/a", true, nil)

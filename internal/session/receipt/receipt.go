@@ -4,8 +4,6 @@
 // expired, were forbidden or were skipped by an operator. So if the publisher asks for it, the node
 // that receives the PUBACK or PUBREC appends a small message, which any node can find with the
 // topic index. A lost receipt makes the answer unknown, but never wrong.
-//
-// These receipts are unrelated to store.Receipt, which tracks an incoming QoS 2 message.
 package receipt
 
 import (
