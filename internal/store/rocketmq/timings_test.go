@@ -27,7 +27,7 @@ func stopBroker(_ *testing.T, b *testkit.FakeBroker) func() {
 	return b.Server.Restart
 }
 
-func cutOffBroker(t *testing.T, b *testkit.FakeBroker) func() {
+func partitionBroker(t *testing.T, b *testkit.FakeBroker) func() {
 	return memnet.Localhost(t).Cut(b.Server.Addr())
 }
 
@@ -68,14 +68,14 @@ func TestTimingsOfBrokerFaults(t *testing.T) {
 			"reported":    {seconds{0.25, 0.25}, seconds{0, 3}},
 			"unreachable": {seconds{3, 6}, seconds{0, 3}},
 		}},
-		{"cut off", cutOffBroker, true, map[string]reaction{
+		{"partitioned", partitionBroker, true, map[string]reaction{
 			"failing":     {seconds{3, 3}, seconds{0, 2.5}},
 			"down":        {seconds{6, 6.25}, seconds{0, 1.5}},
 			"reported":    {seconds{6, 6.25}, seconds{1, 3.5}},
 			"unreachable": {seconds{6, 6.25}, seconds{0, 3}},
 			"failed over": {seconds{10, 10}, seconds{1, 3.5}},
 		}},
-		{"cut off while idle", cutOffBroker, false, map[string]reaction{
+		{"partitioned while idle", partitionBroker, false, map[string]reaction{
 			"failing":     {seconds{3, 6}, seconds{0, 2.5}},
 			"down":        {seconds{3.25, 7.5}, seconds{0, 1.5}},
 			"reported":    {seconds{3.25, 7.5}, seconds{0, 3}},

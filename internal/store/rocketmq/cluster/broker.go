@@ -64,7 +64,7 @@ func (c *Cluster) setMaster(b *Broker, addr string) {
 	}
 
 	b.master.Store(&addr)
-	before, _ := b.tell(func(j *judge, now time.Time) { j.noteNewMaster(old == "", now) })
+	before, _ := b.update(func(j *judge, now time.Time) { j.noteNewMaster(old == "", now) })
 	if before.isDown() {
 		c.refreshSoon()
 	}

@@ -64,9 +64,9 @@ type clockCheck struct {
 func (c *Cluster) WatchProblems() {
 	k := checker{cluster: c, clocks: map[*Broker]*clockCheck{}, checked: map[string]time.Time{}}
 	for wait := firstCheckInterval; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
-		addrs := map[string]bool{}
+		var addrs []string
 		for _, b := range slices.DeleteFunc(c.Masters(), (*Broker).IsRetired) {
-			addrs[b.Addr()] = true
+			addrs = append(addrs, b.Addr())
 			k.checkBroker(b)
 		}
 		k.checkTopicTypes()
@@ -80,9 +80,9 @@ func (c *Cluster) WatchProblems() {
 // checkBroker has a broker pinged, so that its judge has evidence even without traffic, and
 // occasionally checks its clock.
 func (c *checker) checkBroker(b *Broker) {
-	b.tell(func(j *judge, now time.Time) { j.verify(pings, now) })
+	b.update(func(j *judge, now time.Time) { j.verify(pings, now) })
 
-	if j := b.ask(); j.isAnswering() && c.clocks[b].isOutdated(j) {
+	if j := b.snapshot(); j.isAnswering() && c.clocks[b].isOutdated(j) {
 		check := &clockCheck{askedAt: time.Now()}
 		c.clocks[b] = check
 		c.cluster.Tasks.Go(func() { c.checkClock(b, check) })
@@ -179,7 +179,7 @@ func (c *checker) checkTopicTypes() {
 // checkTopicType checks that a topic accepts normal messages. It reports whether the check could be
 // completed.
 func (c *checker) checkTopicType(topic string, b *Broker) bool {
-	if !b.ask().isAnswering() {
+	if !b.snapshot().isAnswering() {
 		return false
 	}
 	if b.isVersion4.Load() { // Its topics have no type.

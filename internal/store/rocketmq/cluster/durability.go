@@ -232,7 +232,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if b.ask().isReady(time.Now()) && !c.opts.Problems.IsRaised(health.RocketMQDiskFull, b.Addr()) && !b.IsRetired() {
+		if b.snapshot().isReady(time.Now()) && !c.opts.Problems.IsRaised(health.RocketMQDiskFull, b.Addr()) && !b.IsRetired() {
 			return nil
 		}
 	}

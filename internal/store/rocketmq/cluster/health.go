@@ -11,16 +11,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// This file has what the store tells the judge of a broker, and what it may ask.
+// This file has the events that the store reports to the judge of a broker, and the queries.
 
 var (
 	errNoMaster = fmt.Errorf("no route lists a master: %w", remoting.ErrNotSent)
 	errDown     = fmt.Errorf("the broker is not responding: %w", remoting.ErrNotSent)
 )
 
-// tell applies an event to the judge of b, and returns the states before and after it. It does not
-// block.
-func (b *Broker) tell(event func(j *judge, now time.Time)) (before, after state) {
+// update applies an event to the judge of b, and returns the states before and after it. It does
+// not block.
+func (b *Broker) update(event func(j *judge, now time.Time)) (before, after state) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -34,8 +34,8 @@ func (b *Broker) tell(event func(j *judge, now time.Time)) (before, after state)
 	return state(b.state.Swap(int32(after))), after
 }
 
-// ask returns a copy of the judge of b.
-func (b *Broker) ask() *judge {
+// snapshot returns a copy of the judge of b.
+func (b *Broker) snapshot() *judge {
 	b.mu.Lock()
 	j := b.judge
 	b.mu.Unlock()
@@ -46,22 +46,22 @@ func (b *Broker) ask() *judge {
 // failing.
 func (b *Broker) noteResult(kind requestKind, err error) {
 	if err == nil {
-		b.tell(func(j *judge, now time.Time) { j.of[kind].succeed(now) })
+		b.update(func(j *judge, now time.Time) { j.of[kind].succeed(now) })
 	} else if !IsBusy(err) && !errors.Is(err, remoting.ErrFull) {
-		b.tell(func(j *judge, now time.Time) { j.noteFailure(kind, now) })
+		b.update(func(j *judge, now time.Time) { j.noteFailure(kind, now) })
 	}
 }
 
 // NoteFailure must be called with the error of a request to b. It does not block.
 func (b *Broker) NoteFailure(err error) {
 	if IsUnreachable(err) {
-		b.tell((*judge).noteSilence)
+		b.update((*judge).noteSilence)
 	}
 }
 
 // Verify makes sure that b is read and written soon, even if there is no work for it.
 func (b *Broker) Verify() {
-	b.tell(func(j *judge, now time.Time) {
+	b.update(func(j *judge, now time.Time) {
 		j.verify(reads, now)
 		j.verify(writes, now)
 	})
@@ -71,7 +71,7 @@ func (b *Broker) Verify() {
 // write, its topics use their queues on other brokers, if they have any. The caller must not hold a
 // lock.
 func (c *Cluster) FailOver(b *Broker) {
-	before, _ := b.tell((*judge).failOver)
+	before, _ := b.update((*judge).failOver)
 	if before.isFailedOver() {
 		return
 	}
@@ -97,7 +97,7 @@ func (b *Broker) MayRead() bool { return !state(b.state.Load()).isDown() }
 func (b *Broker) MayWrite() bool { return !state(b.state.Load()).isFailedOver() }
 
 // ShouldFailOver reports whether a message that has timed out on b calls for Cluster.FailOver.
-func (b *Broker) ShouldFailOver() bool { return b.ask().shouldFailOver(time.Now()) }
+func (b *Broker) ShouldFailOver() bool { return b.snapshot().shouldFailOver(time.Now()) }
 
 // ReturnedWithin reports whether the broker has stopped being down within the last d.
 func (b *Broker) ReturnedWithin(d time.Duration) bool {
@@ -140,7 +140,7 @@ type Health struct {
 func (c *Cluster) Health() (all []Health) {
 	for _, b := range c.allBrokers() {
 		if !c.isKnownUnlisted(b) && !b.IsRetired() {
-			failingSince, workedAt := b.ask().summary(time.Now())
+			failingSince, workedAt := b.snapshot().summary(time.Now())
 			all = append(all, Health{Broker: b, FailingSince: failingSince, WorkedAt: workedAt})
 		}
 	}
@@ -152,7 +152,7 @@ func (c *Cluster) Health() (all []Health) {
 // derived from the state that causes the refusals, so it ends with them.
 func (c *Cluster) Outages(failing map[*Broker]error) (all []health.Problem) {
 	for _, b := range c.allBrokers() {
-		j := b.ask()
+		j := b.snapshot()
 		what := "is not responding"
 		switch err := cmp.Or(failing[b], j.refusal()); {
 		case b.IsRetired() && failing[b] == nil:

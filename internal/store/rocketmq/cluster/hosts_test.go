@@ -28,7 +28,7 @@ func hostsOf(now time.Time, words string) []*host {
 			d, _ := time.ParseDuration(ago)
 			switch what {
 			case "failed":
-				b.tell((*judge).failOver)
+				b.update((*judge).failOver)
 			case "readonly":
 				h.writePerm = false
 			case "dropped":

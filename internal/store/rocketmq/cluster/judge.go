@@ -152,13 +152,13 @@ func (j *judge) verify(kind requestKind, now time.Time) {
 		e.schedule(now)
 	default:
 		e.wantedAt = now
-		e.schedule(now.Add(min(j.patience(), RetryDelay)))
+		e.schedule(now.Add(min(j.probeAfter(), RetryDelay)))
 	}
 }
 
-// patience returns how long reads or writes may go without a success before they are probed. It is
-// a small part of QueueFailover, so that several probes precede the decision to fail over.
-func (j *judge) patience() time.Duration { return min(j.failover/4, maxSilence) }
+// probeAfter returns how long reads or writes may go without a success before they are probed. It
+// is a small part of QueueFailover, so that several probes precede the decision to fail over.
+func (j *judge) probeAfter() time.Duration { return min(j.failover/4, maxSilence) }
 
 // nextTick returns when tick has to be called, or the zero time if there is nothing to do.
 func (j *judge) nextTick() time.Time {
@@ -190,7 +190,7 @@ func (j *judge) tick(now time.Time) (start []probe) {
 		e.probeAt = time.Time{}
 
 		needsSuccess := e.isSuspected() || e.succeededAt.Before(e.wantedAt)
-		isQuiet := now.Sub(e.succeededAt) >= j.patience()
+		isQuiet := now.Sub(e.succeededAt) >= j.probeAfter()
 		if kind == pings || (needsSuccess && isQuiet) {
 			e.startedAt = now
 			start = append(start, probe{kind, now})
@@ -202,7 +202,7 @@ func (j *judge) tick(now time.Time) (start []probe) {
 }
 
 func (j *judge) probeLater(e *evidence, now time.Time) {
-	e.schedule(now.Add(min(j.patience(), probeInterval)))
+	e.schedule(now.Add(min(j.probeAfter(), probeInterval)))
 }
 
 func (j *judge) review(now time.Time) {
@@ -274,8 +274,8 @@ func (j *judge) isUnreachable(now time.Time) bool {
 // shouldFailOver reports whether the broker, rather than a topic, is to blame for a message that
 // has timed out.
 func (j *judge) shouldFailOver(now time.Time) bool {
-	// The limit is well above patience, so a working broker has stored a probe by then. It is below
-	// QueueFailover, because the last success can be slightly later than the message.
+	// The limit is well above probeAfter, so a working broker has stored a probe by then. It is
+	// below QueueFailover, because the last success can be slightly later than the message.
 	hasStoppedWriting := now.Sub(j.of[writes].succeededAt) >= j.failover*3/4
 	s := j.state()
 	return !s.isFailedOver() && (s.isDown() || hasStoppedWriting)

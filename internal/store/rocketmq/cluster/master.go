@@ -101,7 +101,7 @@ func (c *Cluster) followMasters() {
 // because its broker may have a new master. All nodes must learn of a new master at about the same
 // time. A node that learns of it late cannot write its heartbeats, and would be declared dead.
 func (c *Cluster) refreshMasters(since time.Time) {
-	wasSilent := func(b *Broker) bool { return !b.ask().missedAt.Before(since) && !b.HasLeft() }
+	wasSilent := func(b *Broker) bool { return !b.snapshot().missedAt.Before(since) && !b.HasLeft() }
 	if !slices.ContainsFunc(c.allBrokers(), wasSilent) {
 		return
 	}

@@ -23,7 +23,7 @@ func (c *Cluster) runProbes(b *Broker) {
 	results := make(chan probeResult)
 	for c.Context.Err() == nil {
 		var due <-chan time.Time
-		if at := b.ask().nextTick(); !at.IsZero() {
+		if at := b.snapshot().nextTick(); !at.IsZero() {
 			due = time.After(time.Until(at))
 		}
 
@@ -42,7 +42,7 @@ func (c *Cluster) runProbes(b *Broker) {
 
 // tick lets the judge of b act on the passing of time, and returns the probes to start.
 func (c *Cluster) tick(b *Broker) (start []probe) {
-	before, after := b.tell(func(j *judge, now time.Time) { start = j.tick(now) })
+	before, after := b.update(func(j *judge, now time.Time) { start = j.tick(now) })
 	if before.isFailedOver() && !after.isFailedOver() {
 		c.Log.Info("broker recovered; publishing to it again", "broker", b.Name, "address", b.Addr())
 		c.updateWritable(true)
@@ -114,7 +114,7 @@ func (c *Cluster) applyProbe(b *Broker, r probeResult) {
 	}
 
 	var counted, unreachable bool
-	before, after := b.tell(func(j *judge, now time.Time) {
+	before, after := b.update(func(j *judge, now time.Time) {
 		counted = j.noteProbe(r.probe, r.err, now)
 		unreachable = j.isUnreachable(now)
 	})

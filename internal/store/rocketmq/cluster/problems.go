@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -28,11 +27,10 @@ func raise(t *health.Tracker, kind *health.Kind, where, hint string, fields ...a
 
 // expireProblems ends the problems that have not been observed recently. It silently drops the
 // problems of a broker's address once that address is not among the masters.
-func expireProblems(t *health.Tracker, masters map[string]bool) {
-	addrs := slices.Collect(maps.Keys(masters))
-	t.Forget(health.RocketMQBrokerUnreachable, addrs...)
-	t.Forget(health.RocketMQClockSkewed, addrs...)
-	t.Forget(health.RocketMQDiskFull, addrs...)
+func expireProblems(t *health.Tracker, masters []string) {
+	t.Forget(health.RocketMQBrokerUnreachable, masters...)
+	t.Forget(health.RocketMQClockSkewed, masters...)
+	t.Forget(health.RocketMQDiskFull, masters...)
 	t.Expire()
 }
 

@@ -86,7 +86,7 @@ func testProblems(t *testing.T) {
 		t.Errorf("%d lines about missing permissions", n)
 	}
 	testutil.WaitUntil(time.Now().Add(time.Hour))
-	expireProblems(tr, map[string]bool{"b:1": true})
+	expireProblems(tr, []string{"b:1"})
 	if len(tr.Public()) != 0 || !out.HasLine("accepting messages again", "address=b:1") {
 		t.Errorf("an hour later: %q\n%s", health.Lines(tr.Public()), out.String())
 	}

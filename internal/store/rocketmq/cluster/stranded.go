@@ -105,7 +105,7 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 	}
 
 	p.listed = h.readable
-	return p, p.listed < p.known && time.Since(m.broker.ask().movedAt) < strandedTTL
+	return p, p.listed < p.known && time.Since(m.broker.snapshot().movedAt) < strandedTTL
 }
 
 // restoreStranded makes a broker serve all queues of a topic in which it has messages.
