@@ -314,7 +314,8 @@ type Events struct {
 	// topic's retained message, or deletes it if Payload is empty. After the call, FindRetained
 	// reflects the change.
 	//
-	// RetainedLate must not call the store. Only a clustered store calls it.
+	// RetainedLate must not call the store. Only a clustered store calls it, and calls for
+	// different topics may be concurrent.
 	RetainedLate func(rec *Record)
 	// Readers lists the connected clients and shared subscription groups that are currently reading
 	// the store. It may omit stored sessions. The embedded store calls it before freeing disk

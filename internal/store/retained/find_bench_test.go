@@ -3,6 +3,7 @@ package retained
 import (
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -11,6 +12,9 @@ import (
 
 // The number of messages in the benchmarks, and the number of queues in their log.
 const benchMessages, benchQueues = 100_000, 8
+
+// benchBatch is the number of records per Read under heavy load.
+const benchBatch = 100
 
 // openOnDisk opens a view in dir for a benchmark.
 func openOnDisk(b *testing.B, dir string) *View {
@@ -24,32 +28,23 @@ func openOnDisk(b *testing.B, dir string) *View {
 	return v
 }
 
-// fill feeds the view one 128-byte message per topic, in batches of 100 to simulate heavy load.
-func fill(b *testing.B, v *View, round int64) {
-	var waits [benchQueues][]view.Entry
-	read := func(q int) {
-		log := waits[q]
-		if len(log) == 0 {
-			return
+// benchLogs returns one 128-byte message per topic, in random order and divided among the queues.
+// Each round follows the previous one in the log. If rewrite is true, it repeats the messages of
+// round 0.
+func benchLogs(round int64, rewrite bool) [][]view.Entry {
+	var log []view.Entry
+	for i, device := range rand.New(rand.NewPCG(1, 2)).Perm(benchMessages) {
+		offset := round*benchMessages + int64(i)
+		m := &store.Message{Topic: fmt.Sprintf("keep/%d/state", device), Payload: make([]byte, 128), QoS: 1}
+		rec, at := AppendRecord(nil, m, 1), store.Position{Queue: store.Queue(device % benchQueues), Offset: offset}
+		if rewrite {
+			rec, at.Offset = rewritten(rec), int64(i)
 		}
-		if err := v.Read(q, log, log[len(log)-1].Offset+1, nil); err != nil {
-			b.Fatal(err)
-		}
-		waits[q] = log[:0]
+		SetPosition(rec, at)
+		publisher := Annotation(store.NewPublisher(fmt.Sprint("device-", device), "fleet"))
+		log = append(log, view.Entry{Offset: offset, Time: tombstoneTTL + offset, Data: rec, Annotation: publisher})
 	}
-	for i := range int64(benchMessages) {
-		m := &store.Message{Topic: fmt.Sprintf("keep/%d/state", i), Payload: make([]byte, 128), QoS: 1}
-		rec := AppendRecord(nil, m, 1)
-		SetPosition(rec, store.Position{Queue: 1, Offset: round*benchMessages + i})
-		q := v.QueueOf(m.Topic)
-		waits[q] = append(waits[q], view.Entry{Offset: round*benchMessages + i, Time: 1, Data: rec})
-		if len(waits[q]) == 100 {
-			read(q)
-		}
-	}
-	for q := range waits {
-		read(q)
-	}
+	return splitLog(log, benchQueues)
 }
 
 // BenchmarkFind measures a subscription to all topics, using the page size that sessions use. It
@@ -57,7 +52,7 @@ func fill(b *testing.B, v *View, round int64) {
 func BenchmarkFind(b *testing.B) {
 	dir := b.TempDir()
 	v := openOnDisk(b, dir)
-	fill(b, v, 0)
+	readInParallel(b, v, benchLogs(0, false), benchBatch)
 	for _, filter := range []string{"keep/#", "keep/+/state"} {
 		b.Run("written/"+filter[5:], func(b *testing.B) { findAll(b, v, filter) })
 	}
@@ -85,17 +80,4 @@ func findAll(b *testing.B, v *View, filter string) {
 		}
 	}
 	b.ReportMetric(float64(benchMessages)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
-}
-
-// BenchmarkRead measures replacing the retained message of every topic.
-func BenchmarkRead(b *testing.B) {
-	v := openOnDisk(b, b.TempDir())
-	fill(b, v, 0)
-	round := int64(0)
-	for b.Loop() {
-		round++
-		fill(b, v, round)
-	}
-	b.ReportMetric(float64(benchMessages)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
-	check(b, v.Close())
 }

@@ -1,7 +1,6 @@
 package retained
 
 import (
-	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // Options configure a View. Dir, Queues, Now and Logger are required. For the other fields, a zero
@@ -33,7 +31,8 @@ type Options struct {
 	// Late is called when a message becomes its topic's retained message after a higher position
 	// has already been passed to View.Watch. A subscription that starts at that position has
 	// received the message neither live nor as a retained message. Late is called before Find can
-	// return the message, and must not block.
+	// return the message, and must not block. The calls for one topic are in order, but calls for
+	// different topics may be concurrent.
 	Late func(rec *store.Record)
 	Now  func() int64 // Now returns the current time in Unix milliseconds.
 	// Failed is called once if the view cannot be written. No records are applied after that. It
@@ -44,59 +43,31 @@ type Options struct {
 
 // View holds the current retained messages, built from the records of the log. Its methods may be
 // called concurrently, except that calls to Begin, Read and Rebuild for the same queue must not
-// overlap.
+// overlap. Different queues are applied in parallel.
 type View struct {
 	opts  Options
 	db    *pebble.DB
 	stats Stats
 
-	latest atomic.Int64 // the highest publish time read so far; written with readMu held
+	latest atomic.Int64 // the highest publish time read so far
 
 	keeper kv.Keeper // tracks users and failures of db
 
-	// readMu is held while records are applied or the view is otherwise modified.
-	readMu sync.Mutex
-	queues []queue // guarded by readMu
+	// readMu[q] guards queues[q], and is held while the entries of queue q are modified. No code
+	// holds two of these locks, and they precede all locks below.
+	readMu []sync.Mutex
+	queues []queue
+	// countsMu is held from reading the count of a first-level topic until its new value is
+	// committed, because its topics are spread over all queues.
+	countsMu sync.Mutex
+
+	watchMu sync.Mutex
+	watched map[store.Queue]int64 // see Watch
 
 	mu   sync.Mutex
 	next []int64 // by queue, the committed value of queue.next
 	// closed when an offset in next advances; nil if there are no waiters
 	advanced chan struct{}
-	watched  map[store.Queue]int64 // see Watch
-}
-
-// queue is the read progress in one queue of the log. View.readMu guards it.
-type queue struct {
-	next         int64 // next offset to read
-	count, bytes int64 // number and total size of the retained messages in this queue
-	// The offset at which reading resumed after the log had trimmed unread records, or 0. An entry
-	// whose record is below this offset may have been deleted by one of the trimmed records.
-	gap      int64
-	found    bool // records have been read since the gap
-	bookmark []byte
-
-	caughtUp bool // the queue has been read up to where it ended when reading started
-}
-
-func (qu *queue) encode() []byte {
-	b := binary.AppendVarint(nil, qu.next)
-	b = binary.AppendVarint(binary.AppendVarint(b, qu.count), qu.bytes)
-	found := int64(0)
-	if qu.found {
-		found = 1
-	}
-	b = binary.AppendVarint(binary.AppendVarint(b, qu.gap), found)
-	return append(b, qu.bookmark...)
-}
-
-func (qu *queue) decode(b []byte) error {
-	d := view.Decoder{B: b}
-	qu.next, qu.count, qu.bytes, qu.gap = d.Int(), d.Int(), d.Int(), d.Int()
-	qu.found = d.Int() == 1
-	if len(d.B) > 0 {
-		qu.bookmark = d.B
-	}
-	return d.Err
 }
 
 // Stats holds the counters of a View. Messages and Bytes are gauges, and include expired messages
@@ -119,7 +90,10 @@ func Open(o Options) (*View, error) {
 	if o.ViewBytes == 0 {
 		o.ViewBytes = 64 << 20
 	}
-	v := &View{opts: o, queues: make([]queue, o.Queues), next: make([]int64, o.Queues), watched: map[store.Queue]int64{}}
+	v := &View{
+		opts: o, readMu: make([]sync.Mutex, o.Queues), queues: make([]queue, o.Queues),
+		next: make([]int64, o.Queues), watched: map[store.Queue]int64{},
+	}
 	v.keeper.OnFailure = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: o.Dir, FS: o.FS, CacheBytes: o.ViewBytes, MemTableBytes: uint64(o.ViewBytes / 4), Files: 500,
@@ -173,8 +147,11 @@ func (v *View) QueueOf(topic string) int { return QueueOf(topic, v.opts.Queues) 
 func (v *View) PublishTime() int64 { return max(v.opts.Now(), v.latest.Load()) }
 
 func (v *View) notePublishTime(ms int64) {
-	if ms > v.latest.Load() && ms < v.opts.Now()+tombstoneTTL {
-		v.latest.Store(ms)
+	for {
+		latest := v.latest.Load()
+		if ms <= latest || ms >= v.opts.Now()+tombstoneTTL || v.latest.CompareAndSwap(latest, ms) {
+			return
+		}
 	}
 }
 

@@ -32,7 +32,7 @@ func (w *world) node(o Options) *View {
 	if o.FS == nil {
 		o.FS = vfs.NewMem()
 	}
-	o.Dir, o.Queues, o.Now, o.Logger = "view", 1, func() int64 { return w.now }, slog.New(slog.DiscardHandler)
+	o.Dir, o.Queues, o.Now, o.Logger = "view", max(o.Queues, 1), func() int64 { return w.now }, slog.New(slog.DiscardHandler)
 	o.Late = func(rec *store.Record) { w.late = append(w.late, *rec) }
 	o.Failed = func(err error) { w.t.Error(err) }
 	v, err := Open(o)

@@ -1,0 +1,88 @@
+package retained
+
+import "fmt"
+
+// Begin must be called when queue q has been read to its end after Open or Rebuild.
+func (v *View) Begin(q int) error {
+	err := v.write(q, func(t *txn) error {
+		t.qu.caughtUp = true
+		if t.qu.gap == 0 {
+			return nil
+		}
+		gap, found := t.qu.gap, t.qu.found
+		t.qu.gap = 0
+		return t.each(func(e *entry) error {
+			switch {
+			case e.offset >= gap:
+				return nil
+			// other nodes were running, and would have rewritten the entry if it were still current
+			case found:
+				return t.drop(e)
+			}
+			return t.markLost(e)
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("update the retained message view: %w", err)
+	}
+	return nil
+}
+
+// markLost marks e as missing from the log, so that Renew rewrites it.
+func (t *txn) markLost(e *entry) error {
+	prev := *e
+	e.offset = lost
+	return t.put(&prev, e)
+}
+
+// Rebuild makes the view reread queue q, starting at the given offset, after the queue has been
+// truncated or replaced. Entries that are not found in the log again are rewritten.
+//
+// gap is true if the log has trimmed records that this node had not read. In that case, entries
+// that are not found again are dropped instead, because they may have been deleted in the meantime.
+// If the queue is empty, however, no other node was running, and the entries are still rewritten.
+func (v *View) Rebuild(q int, from int64, gap bool) error {
+	err := v.write(q, func(t *txn) error {
+		t.qu.caughtUp, t.qu.bookmark, t.qu.next = false, nil, from
+		if gap {
+			t.qu.gap, t.qu.found = from, false
+			return nil
+		}
+		return t.each(t.markLost)
+	})
+	if err != nil {
+		return fmt.Errorf("update the retained message view: %w", err)
+	}
+	return nil
+}
+
+// each calls f for every entry of the queue. f may modify the entry. The changes are committed in
+// batches, and after a crash the whole operation starts over.
+func (t *txn) each(f func(e *entry) error) error {
+	for _, kind := range []byte{keyRetained, keyTombstone} {
+		for from := []byte{kind}; from != nil; {
+			batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps,
+				func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
+			for _, e := range batch {
+				if err == nil {
+					err = f(e)
+				}
+			}
+			if err == nil {
+				err = t.commitPartial()
+			}
+			if err != nil {
+				return err
+			}
+			from = next
+		}
+	}
+	return nil
+}
+
+// commitPartial commits the changes so far without advancing the queue's read progress.
+func (t *txn) commitPartial() error {
+	part := t.v.queues[t.q]
+	part.count, part.bytes = t.qu.count, t.qu.bytes
+	return t.commit(&part)
+}
