@@ -168,6 +168,9 @@ type Will struct {
 	Listener uint32
 }
 
+// MaxWillPoll is the longest interval at which a CONNECT calls EarlierWills while a will is Busy.
+const MaxWillPoll = 100 * time.Millisecond
+
 // PendingWill is a will message that is waiting to be published.
 type PendingWill struct {
 	Client    string

@@ -15,9 +15,8 @@ const (
 	// willTimeout is how long a CONNECT waits for the wills of earlier connections.
 	willTimeout = 4 * time.Second
 	// While another node is publishing a will, the store is polled at intervals that double from
-	// minWillPoll up to maxWillPoll.
+	// minWillPoll up to store.MaxWillPoll.
 	minWillPoll = 2 * time.Millisecond
-	maxWillPoll = 100 * time.Millisecond
 )
 
 // ErrTimeout means that Await has given up.
@@ -27,7 +26,7 @@ var ErrTimeout = errors.New("timed out waiting for the store")
 // remain.
 func (p *Publisher) Await(client string) error {
 	var timeout <-chan time.Time
-	for poll := minWillPoll; ; poll = min(2*poll, maxWillPoll) {
+	for poll := minWillPoll; ; poll = min(2*poll, store.MaxWillPoll) {
 		// The store is checked before this node's list of wills in flight, because the store
 		// forgets a QoS 0 will before that will has been delivered.
 		earlier, err := p.opts.Store.EarlierWills(client)

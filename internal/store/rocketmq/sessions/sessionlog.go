@@ -98,10 +98,12 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	for n, q := range l.queues {
+		done := q.Reader.Hurry()
 		for ctx.Err() == nil && l.failure() == nil &&
 			(l.AwaitsSnapshot(n) || ((q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReadable())) {
 			syncutil.Sleep(ctx, tickInterval)
 		}
+		done()
 	}
 }
 
@@ -288,8 +290,13 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	timeout := l.k.opts.Timers.HandoffTimeout + connectMargin
 	t := time.NewTimer(timeout)
 	defer t.Stop()
+
+	q := sessionlog.QueueOf(c.Client, len(l.queues))
+	endHurry := l.queues[q].Reader.Hurry()
+	defer endHurry()
+
 	// An unavailable queue refuses the CONNECT at once.
-	if q := sessionlog.QueueOf(c.Client, len(l.queues)); l.Unavailable(q) == nil {
+	if l.Unavailable(q) == nil {
 		if !l.windows[q].enter(l.Lag(q), t.C) {
 			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to catch up; this node or RocketMQ is overloaded",
 				store.ErrUnavailable, timeout)
@@ -319,6 +326,17 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 			offline.WillAt, offline.Expiry, offline.ExpiresAt, false, offline.Stopped
 	}
 	return r.old, r.err
+}
+
+// EarlierWills implements store.Sessions. A CONNECT polls it while another node publishes a will,
+// so the queue is read without pauses until the next call is due.
+func (l *sessionLog) EarlierWills(client string) ([]store.PendingWill, error) {
+	wills, err := l.Core.EarlierWills(client)
+	if len(wills) > 0 && wills[0].Busy {
+		done := l.queues[sessionlog.QueueOf(client, len(l.queues))].Reader.Hurry()
+		time.AfterFunc(store.MaxWillPoll, done)
+	}
+	return wills, err
 }
 
 // Gone implements store.Sessions.

@@ -95,6 +95,7 @@ func New(o Options, names []cluster.QueueName) *Log {
 		q, first := &Queue{Number: n, log: l}, &segment{Log: l.logOf(name)}
 		q.chain.Store(newChain([]*segment{first}, nil))
 		q.Reader = &Reader{log: l, q: q, ready: make(chan struct{}), moved: make(chan struct{}, 1), catchUpErr: errCatchingUp}
+		q.Reader.limit.resume = make(chan struct{}, 1)
 		q.Writer = &Writer{log: l, queue: q, q: first, bodyLimit: maxBody}
 		l.Queues = append(l.Queues, q)
 	}

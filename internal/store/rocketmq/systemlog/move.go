@@ -81,6 +81,9 @@ func (q *Queue) Move(ctx context.Context, from, to *cluster.Broker) error {
 // awaitSeal waits until s is known to be sealed. It leaves the discovery to the Readers, so that
 // some view has everything up to the seal even if the broker loses the seal right afterward.
 func (q *Queue) awaitSeal(ctx context.Context, s *segment) error {
+	done := q.Reader.Hurry()
+	defer done()
+
 	for c := q.chain.Load(); c.last() == s; c = q.chain.Load() {
 		select {
 		case <-c.outdated.Done():

@@ -30,6 +30,7 @@ type Reader struct {
 	ready     chan struct{} // closed when the reader first catches up
 	moved     chan struct{} // see wake
 	remaining atomic.Int64  // messages left to read up to the last known end
+	limit     pullLimit
 
 	mu         sync.Mutex
 	catchUpErr error    // why the reader has not caught up; nil once it has
@@ -132,6 +133,7 @@ func (r *Reader) run() {
 	ctx := r.log.cluster.Context
 	r.pull.L = r.log.opts.Logs
 	for ctx.Err() == nil {
+		r.pause(ctx)
 		wasCompared := r.compared
 		err := r.step(ctx)
 		if failed := new(viewError); errors.As(err, &failed) {
@@ -208,6 +210,7 @@ func (r *Reader) step(ctx context.Context) error {
 		return err
 	}
 	outcome, next := res.Outcome(r.pull.Next)
+	r.limit.isBehind = res.NextOffset < res.MaxOffset
 	r.generation = cmp.Or(r.generation, res.Generation)
 	seal := r.chain.sealOf(r.segment)
 	next, end := r.chain.offsetOf(r.segment, next), r.chain.offsetOf(r.segment, res.MaxOffset)

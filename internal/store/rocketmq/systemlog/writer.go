@@ -143,6 +143,7 @@ func (w *Writer) clearFailureLocked() {
 
 // send sends a batch of records as one message. If that fails, it retries after the given delay.
 func (w *Writer) send(batch []Record, wait time.Duration) {
+	w.queue.Reader.endPause()
 	if last := w.queue.chain.Load().last(); last != w.q {
 		w.mu.Lock()
 		w.clearFailureLocked()
@@ -323,6 +324,14 @@ func (w *Writer) Written() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.written
+}
+
+// hasRecordsFrom reports whether a record of this node is, or may turn out to be, at or after an
+// offset of the view.
+func (w *Writer) hasRecordsFrom(offset int64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.inFlight || len(w.stored) > 0 || w.written > offset
 }
 
 // Flush closes the Writer, so that later records are rejected. It waits up to d for the broker to

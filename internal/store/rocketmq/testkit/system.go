@@ -21,18 +21,31 @@ const (
 // except for any that a test has added to FakeCluster.Topics.
 type SystemBroker struct {
 	broker *FakeBroker
+	pulls  map[string]int // by topic; guarded by broker.Mu
 }
 
 func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
-	s := &SystemBroker{broker: &FakeBroker{Cluster: f, Name: "broker-system", Log: map[string][]Sent{}}}
+	s := &SystemBroker{broker: &FakeBroker{Cluster: f, Name: "broker-system", Log: map[string][]Sent{}}, pulls: map[string]int{}}
 	// Requests are served one at a time, so that store times increase with offsets.
 	var serving sync.Mutex
 	s.broker.Server = remotingtest.Start(t, func(r *remotingtest.Request) {
 		serving.Lock()
 		defer serving.Unlock()
+		if r.Code == CodePull {
+			s.broker.Mu.Lock()
+			s.pulls[r.Fields["topic"]]++
+			s.broker.Mu.Unlock()
+		}
 		s.broker.Handle(r)
 	})
 	return s
+}
+
+// Pulls returns the number of pulls of a system topic that the broker has received.
+func (s *SystemBroker) Pulls(topic string) int {
+	s.broker.Mu.Lock()
+	defer s.broker.Mu.Unlock()
+	return s.pulls[topic]
 }
 
 // HoldSessionLog withholds the responses to pulls of the session log until the returned function is
