@@ -147,8 +147,9 @@ func TestWaitEndsPause(t *testing.T) {
 		busy.connect("moving")
 		underLoad("a takeover", handoffTime, func() {
 			time.AfterFunc(handoffTime/2, func() { // The load continues before the final record.
+				progress := &store.Change{Kind: store.Progress, Client: "busy"}
 				for range 3 {
-					_, _ = store.Await(func(done store.Completion) { busy.Change(&store.Change{Kind: store.Progress, Client: "busy"}, done, 0) })
+					_, _ = store.Await(func(done store.Completion) { busy.Change(progress, done, 0) })
 				}
 			})
 			idle.connect("moving")
