@@ -22,6 +22,7 @@ type device struct {
 	persistent bool
 	resumes    bool   // the broker must report an existing session
 	filter     string // topic filter to subscribe to, if any
+	willTopic  string // topic of the retained will "offline", if any
 	// If stall is set, the client uses a small socket buffer and reads nothing for this long after
 	// CONNACK.
 	stall time.Duration
@@ -38,7 +39,7 @@ type client struct {
 	conn   net.Conn
 	in     *bufio.Reader
 	acked  atomic.Int64
-	wake   chan struct{} // signaled when a PUBACK arrives
+	wake   chan struct{} // signaled when a PUBACK or PUBCOMP arrives
 	closed atomic.Bool
 	forget func() bool
 	done   chan struct{}
@@ -87,7 +88,11 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 		size = 64 << 10
 	}
 	c.in = bufio.NewReaderSize(c.conn, size)
-	p, err := c.exchange(minimqtt.AppendConnect(nil, d.id, !d.persistent), minimqtt.CONNACK)
+	connect := minimqtt.AppendConnect(nil, d.id, !d.persistent)
+	if d.willTopic != "" {
+		connect = minimqtt.AppendConnectWithWill(nil, d.id, !d.persistent, d.willTopic, "offline")
+	}
+	p, err := c.exchange(connect, minimqtt.CONNACK)
 	if err == nil && d.resumes && !p.Session {
 		return errNoSession
 	}
@@ -145,6 +150,9 @@ func (c *client) read(d *device) {
 		if err == nil && p.Kind == minimqtt.PUBLISH {
 			acks = minimqtt.AppendAck(acks, minimqtt.PUBACK, p.ID)
 		}
+		if err == nil && p.Kind == minimqtt.PUBREC {
+			acks = minimqtt.AppendAck(acks, minimqtt.PUBREL, p.ID)
+		}
 		// Acknowledge first, because receive may close the connection.
 		if err == nil && len(acks) > 0 && (!d.busy || c.in.Buffered() == 0 || len(acks) > 1000) {
 			_, err = c.conn.Write(acks)
@@ -158,7 +166,7 @@ func (c *client) read(d *device) {
 			return
 		case p.Kind == minimqtt.PUBLISH && d.receive != nil:
 			d.receive(p.Payload)
-		case p.Kind == minimqtt.PUBACK:
+		case p.Kind == minimqtt.PUBACK || p.Kind == minimqtt.PUBCOMP:
 			c.acked.Add(1)
 			if c.in.Buffered() == 0 {
 				select {
@@ -175,6 +183,13 @@ func (c *client) write(b []byte) {
 		_, err := c.conn.Write(b)
 		c.l.check(err)
 	}
+}
+
+// publish sends a message and waits until it is acknowledged. No other message may be in flight.
+func (c *client) publish(flags byte, topic string, payload []byte) {
+	acked := int(c.acked.Load())
+	c.write(minimqtt.AppendPublishWithFlags(nil, flags, uint16(1+acked%65535), []byte(topic), payload))
+	c.awaitAcks(acked + 1)
 }
 
 // awaitAcks waits until n messages are acknowledged.
@@ -258,8 +273,7 @@ func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 
 func (l *lab) publishOne(n *peer.Process, topic string, size int) {
 	c := l.connect(n, device{id: "publisher"})
-	c.write(minimqtt.AppendPublish(nil, 1, []byte(topic), make([]byte, size)))
-	c.awaitAcks(1)
+	c.publish(minimqtt.QoS1, topic, make([]byte, size))
 	c.leave()
 }
 

@@ -5,6 +5,8 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +29,34 @@ func TestScenarios(t *testing.T) {
 			}
 		}
 	}
+	checkCounts(t, string(b))
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+}
+
+// checkCounts checks the counts that do not depend on timing. A metric that was renamed, or a node
+// that bypasses its meter, would otherwise be reported as free.
+func checkCounts(t *testing.T, report string) {
+	t.Helper()
+	atLeast := func(s *scenario, what, column string, want float64) {
+		t.Helper()
+		_, rest, found := strings.Cut(report, "| "+what+" |")
+		if !found {
+			t.Fatalf("no row %q in:\n%s", what, report)
+		}
+		cell := strings.Split(rest, "|")[slices.Index(s.columns, column)]
+		got, err := strconv.ParseFloat(strings.NewReplacer(",", "", " ", "").Replace(cell), 64)
+		if err != nil || got < want {
+			t.Errorf("%s: %s is %q, want at least %v", what, column, cell, want)
+		}
+	}
+
+	const devices = 50
+	atLeast(&aged, "joins after 1 reconnect", "retained records", devices)
+	atLeast(&aged, "joins after 1 reconnect", "session records", 1)
+	atLeast(&aged, "returns after 10 reconnects", "requests", 1)
+	atLeast(&aged, "returns after 10 reconnects", "retained log", (1+2*10)*devices)
+	atLeast(&bystander, "broken link and reconnect, burst", "retained records", 2)
+	atLeast(&bystander, "retained QoS 1 publish, burst", "retained records", 1)
 }

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -53,9 +53,10 @@ type lab struct {
 	*bench
 	target string
 	// first-level topic; each run has its own, so that runs can share a RocketMQ cluster
-	first string
-	nodes []*peer.Process
-	rows  []row
+	first  string
+	nodes  []*peer.Process
+	meters []*rocketmq.Meter
+	rows   []row
 
 	ctx  context.Context
 	fail context.CancelCauseFunc
@@ -77,6 +78,9 @@ func (b *bench) runScenario(s *scenario, target string, size int) (rows []row, e
 	for _, n := range l.nodes {
 		err = errors.Join(err, n.Stop())
 	}
+	for _, m := range l.meters {
+		m.Close()
+	}
 	if err != nil {
 		err = fmt.Errorf("%s, %s, size %d: %w", s.name, target, size, err)
 		l.rows = append(l.rows, row{target: target, what: grouped(int64(size)), note: "failed: " + strings.SplitN(err.Error(), "\n", 2)[0]})
@@ -96,12 +100,21 @@ func (l *lab) scaled(n int) int { return max(n/l.divide, 4) }
 
 // startNode starts a broker for the run's target. It returns nil if the run has ended.
 func (l *lab) startNode(settings ...string) *peer.Process {
+	if l.target == onRocketMQ {
+		settings = append(settings, l.clusterSettings(l.cluster.Namesrv())...)
+	}
+	return l.startBroker(settings)
+}
+
+// clusterSettings returns the settings that make a node a member of the run's cluster.
+func (l *lab) clusterSettings(namesrv string) []string {
+	return []string{"NAMESRV_ADDR=" + namesrv, "systemTopicPrefix=MQTT_SYS_" + strings.ToUpper(l.first) + "_"}
+}
+
+func (l *lab) startBroker(settings []string) *peer.Process {
 	// Disable the per-address rate limit because, unlike a real fleet, all clients come from a few
 	// loopback addresses.
 	settings = append(settings, "maxConnectRatePerAddress=0", "maxPacketSizeInByte=5MB")
-	if l.target == onRocketMQ {
-		settings = append(settings, "NAMESRV_ADDR="+l.cluster.Namesrv(), "systemTopicPrefix=MQTT_SYS_"+strings.ToUpper(l.first)+"_")
-	}
 	kind := peer.Node(settings...)
 	if l.target == mosquitto {
 		kinds := peer.Kinds()
@@ -129,23 +142,31 @@ func (l *lab) metric(n *peer.Process, name string) float64 {
 	if n.Metrics == "" {
 		return 0
 	}
-	req, err := http.NewRequestWithContext(l.ctx, http.MethodGet, n.Metrics, http.NoBody)
-	if !l.check(err) {
-		return 0
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if !l.check(err) {
-		return 0
-	}
-	defer func() { _ = resp.Body.Close() }() // the body is only read, so closing cannot lose data
-	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-		if value, ok := strings.CutPrefix(lines.Text(), "rocketmqtt_"+name+" "); ok {
+	_, body := l.get(n.Metrics)
+	for line := range strings.SplitSeq(body, "\n") {
+		if value, ok := strings.CutPrefix(line, "rocketmqtt_"+name+" "); ok {
 			v, err := strconv.ParseFloat(value, 64)
 			l.check(err)
 			return v
 		}
 	}
 	return 0
+}
+
+// get makes an HTTP request. The status is 0 if the run has ended.
+func (l *lab) get(url string) (status int, body string) {
+	req, err := http.NewRequestWithContext(l.ctx, http.MethodGet, url, http.NoBody)
+	if !l.check(err) {
+		return 0, ""
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if !l.check(err) {
+		return 0, ""
+	}
+	defer func() { _ = resp.Body.Close() }() // the body is only read, so closing cannot lose data
+	b, err := io.ReadAll(resp.Body)
+	l.check(err)
+	return resp.StatusCode, string(b)
 }
 
 func (l *lab) pause(d time.Duration) {
@@ -156,8 +177,11 @@ func (l *lab) pause(d time.Duration) {
 }
 
 // until polls until the given condition is true, and fails the run on timeout.
-func (l *lab) until(what string, ok func() bool) {
-	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil && !ok(); l.pause(5 * time.Millisecond) {
+func (l *lab) until(what string, ok func() bool) { l.poll(what, 5*time.Millisecond, ok) }
+
+// poll is like until, for a condition that is expensive to check.
+func (l *lab) poll(what string, interval time.Duration, ok func() bool) {
+	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil && !ok(); l.pause(interval) {
 		if time.Now().After(deadline) {
 			l.fail(fmt.Errorf("timed out waiting until %s", what))
 		}

@@ -1,12 +1,13 @@
 // Command fleet measures the cost of serving device fleets, in which each device has its own topics
 // and devices sleep, reconnect together or lose their node. It writes FLEET.md.
 //
-//	go run ./fleet                      all scenarios, about 30 minutes
+//	go run ./fleet                      all scenarios, about 50 minutes
 //	go run ./fleet -run sleep -out -    matching scenarios, to standard output
+//	go run ./fleet -run aged -out -     the aged cluster, which is idle for 13 minutes
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
 //
-// Each scenario runs at two or three sizes. The command needs Linux, a limit of 20,000 open files,
+// Most scenarios run at two or three sizes. The command needs Linux, a limit of 20,000 open files,
 // mosquitto on the PATH, and a JDK for RocketMQ.
 package main
 
@@ -32,6 +33,7 @@ type options struct {
 	binary       string
 	divide       int
 	duration     time.Duration
+	idle         time.Duration
 }
 
 func main() {
@@ -42,8 +44,10 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
 	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
-	flag.IntVar(&o.divide, "divide", 1, "divide all sizes by this number")
+	flag.IntVar(&o.divide, "divide", 1, "divide all sizes and the idle time by this number")
 	flag.DurationVar(&o.duration, "duration", time.Minute, "duration of the full-load scenario; fixed-rate scenarios run for a sixth of it")
+	// A starting node skips retained history only once that is about 12 minutes old.
+	flag.DurationVar(&o.idle, "idle", 13*time.Minute, "how long the aged cluster is idle before its last measurements")
 	flag.Parse()
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "fleet:", err)
@@ -59,10 +63,12 @@ type scenario struct {
 	targets []string
 	sizes   []int
 	run     func(l *lab, size int)
+	// If columns is set, it replaces the usual columns, and each row has a value for each.
+	columns []string
 }
 
 func scenarios() []scenario {
-	return []scenario{sleeping, returning, storm, nodeLoss, firmware, pointToPoint, fanIn, fullLoad, scaleOut}
+	return []scenario{sleeping, returning, storm, nodeLoss, firmware, pointToPoint, fanIn, fullLoad, scaleOut, bystander, aged}
 }
 
 func run(o options) (err error) {

@@ -23,16 +23,40 @@ const (
 	DISCONNECT = 14
 )
 
+// Flags of a PUBLISH.
+const (
+	Retain = 1
+	QoS1   = 2
+	QoS2   = 4
+)
+
 // AppendConnect appends an MQTT 3.1.1 CONNECT. The keep-alive is one hour, because the generator
 // sends no PINGREQ and rumqttd rejects 0.
 func AppendConnect(dst []byte, clientID string, clean bool) []byte {
-	flags := byte(0)
+	return appendConnect(dst, clean, 0, clientID)
+}
+
+// AppendConnectWithWill is like AppendConnect, and adds a retained QoS 1 will.
+func AppendConnectWithWill(dst []byte, clientID string, clean bool, topic, payload string) []byte {
+	const will, willQoS1, willRetain = 0x04, 0x08, 0x20
+	return appendConnect(dst, clean, will|willQoS1|willRetain, clientID, topic, payload)
+}
+
+func appendConnect(dst []byte, clean bool, flags byte, fields ...string) []byte {
 	if clean {
-		flags = 2
+		flags |= 2
 	}
-	dst = appendHeader(dst, CONNECT<<4, 10+2+len(clientID))
+	length := 10
+	for _, f := range fields {
+		length += 2 + len(f)
+	}
+
+	dst = appendHeader(dst, CONNECT<<4, length)
 	dst = append(dst, 0, 4, 'M', 'Q', 'T', 'T', 4, flags, 3600>>8, 3600&0xff)
-	return appendString(dst, clientID)
+	for _, f := range fields {
+		dst = appendString(dst, f)
+	}
+	return dst
 }
 
 // AppendSubscribe appends a SUBSCRIBE that requests the same QoS for all filters.
@@ -51,7 +75,12 @@ func AppendSubscribe(dst []byte, id uint16, qos byte, filters ...string) []byte 
 
 // AppendPublish appends a QoS 1 PUBLISH.
 func AppendPublish(dst []byte, id uint16, topic, payload []byte) []byte {
-	dst = appendHeader(dst, PUBLISH<<4|2, 2+len(topic)+2+len(payload))
+	return AppendPublishWithFlags(dst, QoS1, id, topic, payload)
+}
+
+// AppendPublishWithFlags appends a PUBLISH whose flags include either QoS1 or QoS2.
+func AppendPublishWithFlags(dst []byte, flags byte, id uint16, topic, payload []byte) []byte {
+	dst = appendHeader(dst, PUBLISH<<4|flags, 2+len(topic)+2+len(payload))
 	dst = append(binary.BigEndian.AppendUint16(dst, uint16(len(topic))), topic...)
 	return append(binary.BigEndian.AppendUint16(dst, id), payload...)
 }

@@ -14,6 +14,8 @@ func TestSetupPackets(t *testing.T) {
 	}
 	f(AppendConnect(nil, "ab", true), "\x10\x0e\x00\x04MQTT\x04\x02\x0e\x10\x00\x02ab")
 	f(AppendConnect(nil, "ab", false), "\x10\x0e\x00\x04MQTT\x04\x00\x0e\x10\x00\x02ab")
+	f(AppendConnectWithWill(nil, "ab", false, "t", "off"), "\x10\x16\x00\x04MQTT\x04\x2c\x0e\x10\x00\x02ab\x00\x01t\x00\x03off")
+	f(AppendPublishWithFlags(nil, QoS2|Retain, 0x102, []byte("t"), []byte("on")), "\x35\x07\x00\x01t\x01\x02on")
 	f(AppendSubscribe(nil, 0x102, 1, "a/b", "#"), "\x82\x0c\x01\x02\x00\x03a/b\x01\x00\x01#\x01")
 	f(AppendAck(nil, PUBACK, 0x102), "\x40\x02\x01\x02")
 	f(AppendAck(nil, PUBREL, 0x102), "\x62\x02\x01\x02")

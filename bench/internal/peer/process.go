@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	startTimeout = 20 * time.Second
+	startTimeout = 3 * time.Minute // a node of an aged cluster reads its system logs first
 	stopTimeout  = 10 * time.Second
 	pollInterval = 5 * time.Millisecond
 	logTail      = 2000 // bytes
@@ -68,7 +68,14 @@ func (p *Process) Crash() {
 	p.cmd = nil
 }
 
-// Resume starts the broker again after Crash.
+// Shutdown stops the broker gracefully, and keeps its files for Resume.
+func (p *Process) Shutdown() error {
+	err := p.end()
+	p.cmd = nil
+	return err
+}
+
+// Resume starts the broker again after Crash or Shutdown.
 func (p *Process) Resume() error { return p.run() }
 
 // DataDir returns the broker's data directory.
@@ -161,7 +168,7 @@ func (p *Process) Stop() error {
 }
 
 func (p *Process) end() error {
-	if p.cmd == nil { // it never started, or Crash killed it
+	if p.cmd == nil { // it never started, or Crash or Shutdown ended it
 		return nil
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
