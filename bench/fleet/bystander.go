@@ -11,7 +11,7 @@ var bystander = scenario{
 	name: "bystander", title: "What every node pays", targets: []string{onRocketMQ}, sizes: []int{10_000},
 	about: "One node serves 10,000 devices with persistent sessions and retained presence. A second node, the *bystander*,\n" +
 		"has no clients, so it shows what each further node costs. Telemetry has 100 bytes and no subscriber. Each event\n" +
-		"occurs in a burst, with 1,000 devices active at a time, and then at a steady rate. The figures are per event,\n" +
+		"occurs in a burst, with 400 devices active at a time, and then at a steady rate. The figures are per event,\n" +
 		"after subtracting the idle cost, and include the snapshots and rewritten records of that period. Records, bytes\n" +
 		"from RocketMQ and pulls are the bystander's. Sends are the total of both nodes. A proxy counts the traffic.",
 	columns: []string{

@@ -8,9 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// activeDevices is how many devices of a presenceFleet act at the same time. It is below the
-// default of maxPendingConnects, so that no CONNECT is refused and repeated.
-const activeDevices = 1000
+// activeDevices is how many devices of a presenceFleet act at the same time. With many more,
+// CONNECTs time out on a busy machine, and their retries inflate the counts.
+const activeDevices = 400
 
 // progressDelay covers the progress record that a session writes within a second of its CONNECT.
 const progressDelay = 1500 * time.Millisecond
