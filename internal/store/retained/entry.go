@@ -73,7 +73,17 @@ func (e *entry) kind() byte {
 	return keyRetained
 }
 
-func (e *entry) value() []byte { return append(e.append(nil), e.raw...) }
+// usualHeadSize is enough for the encoded head of a topic that has not moved between queues.
+const usualHeadSize = 2*binary.MaxVarintLen64 + 1
+
+func (e *entry) value() []byte {
+	return append(e.append(make([]byte, 0, usualHeadSize+len(e.raw))), e.raw...)
+}
+
+// size returns the length of e.value without copying the record.
+func (e *entry) size() int64 {
+	return int64(len(e.append(make([]byte, 0, usualHeadSize))) + len(e.raw))
+}
 
 // order is the age of a record relative to its topic's entry.
 type order int
@@ -127,7 +137,8 @@ func tombstoneTimeKey(stored int64, topic string) []byte {
 }
 
 func positionKey(p store.Position) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{keyPosition}, uint64(p.Queue))
+	b := append(make([]byte, 0, 1+8+8), keyPosition)
+	b = binary.BigEndian.AppendUint64(b, uint64(p.Queue))
 	return binary.BigEndian.AppendUint64(b, uint64(p.Offset))
 }
 

@@ -39,12 +39,18 @@ func parseAnnotation(b []byte) store.Publisher {
 
 func publisherKey(topic string) []byte { return append([]byte{keyPublisher}, topic...) }
 
-// putPublisher stores the publisher of e, which has just become its topic's entry.
-func (t *txn) putPublisher(e *entry, annotation []byte) error {
-	if len(annotation) == 0 || e.kind() == keyTombstone {
-		return nil
+// putPublisher stores the publisher of e, which has just replaced prev as its topic's entry. prev
+// may be nil.
+func (t *txn) putPublisher(prev, e *entry, annotation []byte) error {
+	switch {
+	case e.kind() == keyTombstone:
+		return nil // txn.drop has removed the publisher together with the message
+	case len(annotation) > 0:
+		return t.Set(publisherKey(e.rec.Topic), append(positionKey(e.rec.Position), annotation...))
+	case prev != nil && prev.rec.Position != e.rec.Position:
+		return t.Delete(publisherKey(e.rec.Topic))
 	}
-	return t.Set(publisherKey(e.rec.Topic), append(positionKey(e.rec.Position), annotation...))
+	return nil
 }
 
 // annotationOf returns the annotation of a retained message, or nil if it has none.

@@ -47,6 +47,9 @@ func TestPublisherBesideOlderNodes(t *testing.T) {
 
 	w.append(rewritten(a), w.rec("b", "2", 1, 4)) // by an older node
 	w.wantPublishers(v, "a{pump-7 ann}b{ }c{ }")
+	if stale := storedKeys(t, v, publisherKey("b")...); len(stale) > 0 {
+		t.Errorf("the publisher of a replaced message is still stored: %q", stale)
+	}
 
 	recs, _, err := v.Renew("", &RenewOptions{Queues: []view.RefreshCutoff{{Before: w.now + 1}}, Chosen: func(string) bool { return true }})
 	check(t, err)

@@ -66,7 +66,7 @@ func (t *txn) read(en *view.Entry) error {
 		return nil
 	case same:
 		e.raw, e.before = prev.raw, prev.before // only the record's offset and store time are new
-		return errors.Join(t.put(prev, e), t.putPublisher(prev, en.Annotation))
+		return errors.Join(t.put(prev, e), t.putPublisher(prev, prev, en.Annotation))
 	}
 	if prev != nil {
 		e.before = prev.nextBefore(&e.rec)
@@ -77,7 +77,7 @@ func (t *txn) read(en *view.Entry) error {
 		rec.Publisher, rec.Order.Time = parseAnnotation(en.Annotation), e.rec.time
 		v.opts.Late(&rec)
 	}
-	return errors.Join(t.put(prev, e), t.putPublisher(e, en.Annotation))
+	return errors.Join(t.put(prev, e), t.putPublisher(prev, e, en.Annotation))
 }
 
 // Watch registers the positions at which subscriptions start; see Options.Late.

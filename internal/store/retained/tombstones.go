@@ -13,6 +13,10 @@ const tombstoneTTL = 10 * 60 * 1000
 // maxPurge limits the number of tombstones that one Read purges.
 const maxPurge = 4096
 
+// purgeInterval is the log time between two purges of a queue, in milliseconds. Even a purge that
+// finds nothing has to open an iterator, which is too expensive for every Read.
+const purgeInterval = 1000
+
 // indexTombstone schedules the tombstone e for purging.
 func (t *txn) indexTombstone(e *entry) error {
 	// The purge may already have passed e's time, for example if e replaces an expired message.
@@ -27,7 +31,7 @@ func (t *txn) indexTombstone(e *entry) error {
 // still. Each call therefore resumes where the last one ended, instead of skipping them again.
 func (t *txn) purgeTombstones(before int64) error {
 	from, dropped := t.qu.purged, 0
-	if before <= from {
+	if before < from+purgeInterval {
 		return nil
 	}
 

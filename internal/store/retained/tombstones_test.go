@@ -32,7 +32,7 @@ func TestIdleQueueDoesNotStarvePurge(t *testing.T) {
 	write(0, each, "")
 	write(1, 1+each, "")
 
-	w.now += tombstoneTTL
+	w.now += tombstoneTTL + purgeInterval
 	write(1, 1, "x")
 	wantTombstones(t, v, each+1)
 	write(1, 1, "x")

@@ -1,10 +1,10 @@
 package retained
 
 import (
-	"bytes"
 	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -73,14 +73,14 @@ func (t *txn) commit(qu *queue) error {
 	return t.Apply()
 }
 
-// get returns a topic's entry, or nil if it has none. The entry is valid until the next Get.
+// get returns a topic's entry, or nil if it has none.
 func (t *txn) get(name string) (*entry, error) {
 	for _, kind := range []byte{keyRetained, keyTombstone} {
-		value, err := t.Get(retaindb.TopicKey(kind, name))
+		value, err := kv.Get(t.Batch(), retaindb.TopicKey(kind, name))
 		if err != nil || value != nil {
 			e := new(entry)
 			if err == nil {
-				err = e.decode(bytes.Clone(value))
+				err = e.decode(value)
 			}
 			return e, err
 		}
@@ -116,11 +116,11 @@ func (t *txn) replace(prev, e *entry, value []byte) error {
 	if err := t.Set(retaindb.TopicKey(keyRetained, name), value); err != nil {
 		return err
 	}
-	t.qu.bytes += int64(len(value) - len(prev.value()))
+	t.qu.bytes += int64(len(value)) - prev.size()
 	if prev.rec.Position == e.rec.Position {
 		return nil
 	}
-	if err := errors.Join(t.Delete(positionKey(prev.rec.Position)), t.Delete(publisherKey(name))); err != nil {
+	if err := t.Delete(positionKey(prev.rec.Position)); err != nil {
 		return err
 	}
 	return t.Set(positionKey(e.rec.Position), []byte(name))
@@ -135,7 +135,7 @@ func (t *txn) drop(e *entry) error {
 	if e.kind() == keyTombstone {
 		return t.Delete(tombstoneTimeKey(e.stored, name))
 	}
-	t.tally(name, -1, -int64(len(e.value())))
+	t.tally(name, -1, -e.size())
 	return errors.Join(t.Delete(positionKey(e.rec.Position)), t.Delete(publisherKey(name)))
 }
 
