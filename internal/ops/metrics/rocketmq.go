@@ -157,7 +157,8 @@ func rocketmqRetained() []family {
 			"Number of records in the retained message log that this version cannot read. "+
 				"If this keeps growing, some nodes are running a newer version. Upgrade all nodes to the same version."),
 		rocketmqCounter("retained_records_renewed_total", func(r *RocketMQ) int64 { return r.Retained.Renewed.Load() },
-			"Number of records in the retained message log that this node rewrote so that they outlive the brokers' retention period."),
+			"Number of records in the retained message log that this node rewrote, so that they outlive the brokers' retention period "+
+				"or so that new nodes can skip the older records."),
 		rocketmqCounter("retained_late_total", func(r *RocketMQ) int64 { return r.Retained.Late.Load() },
 			"Number of retained messages whose record in the retained message log arrived late, "+
 				"so that they had to be matched against the subscriptions made in the meantime."),

@@ -17,6 +17,7 @@ import (
 //	"p" queue offset        the topic whose retained message is at this position
 //	"c" first-level topic   the number of retained messages under it
 //	"q" queue               the read progress in a queue of the log
+//	"h" queue               the amount of records in a queue of the log (history.go)
 //	"u" topic               the publisher of a topic's retained message (publisher.go)
 const (
 	keyRetained      = 'r'
@@ -25,6 +26,7 @@ const (
 	keyPosition      = 'p'
 	keyCount         = 'c'
 	keyQueue         = 'q'
+	keyHistory       = 'h'
 	keyPublisher     = 'u'
 )
 
@@ -94,8 +96,10 @@ const (
 	newer
 )
 
-// compare returns whether r is older than, the same as, or newer than the entry.
-func (e *entry) compare(r *record) order {
+// compare returns whether a record that has been read is older than, the same as, or newer than the
+// entry. afterGap means that the view has missed records since it read the entry.
+func (e *entry) compare(read *entry, afterGap bool) order {
+	r := &read.rec
 	if r.Queue == e.rec.Queue {
 		switch {
 		case r.Offset > e.rec.Offset:
@@ -115,11 +119,20 @@ func (e *entry) compare(r *record) order {
 	if earlier := e.rec.time - r.time; 0 < earlier && earlier < tombstoneTTL {
 		return older
 	}
-	// a rewritten record copies an original that is older than the entry
-	if r.rewritten && !e.rec.rewritten {
+	// A view that rereads the log may get records from before it began, so e.before lacks them.
+	if e.offset == lost && read.stored < e.stored && r.time <= e.rec.time {
+		return older
+	}
+	// The view has seen the original of a rewritten record, so that is older than the entry.
+	if r.rewritten && !e.rec.rewritten && !afterGap {
 		return older
 	}
 	return newer
+}
+
+// expiresBefore reports whether the message of e expires while the other one is still valid.
+func (e *entry) expiresBefore(other *entry) bool {
+	return e.rec.Expires != 0 && (other.rec.Expires == 0 || e.rec.Expires < other.rec.Expires)
 }
 
 // nextBefore returns head.before for the entry that r creates when it replaces e.
@@ -145,3 +158,5 @@ func positionKey(p store.Position) []byte {
 func countKey(first string) []byte { return append([]byte{keyCount}, first...) }
 
 func queueKey(q int) []byte { return binary.BigEndian.AppendUint16([]byte{keyQueue}, uint16(q)) }
+
+func historyKey(q int) []byte { return binary.BigEndian.AppendUint16([]byte{keyHistory}, uint16(q)) }

@@ -12,13 +12,3 @@ func (v *View) RecordsBelow(after string, offsets []int64) (recs []view.Entry, n
 		return max(e.offset, 0) < offsets[v.QueueOf(e.rec.Topic)] && !v.isExpired(e, now)
 	})
 }
-
-// SkipTo is like Rebuild after a gap, if all current messages are known to have been rewritten at
-// or after the given offset. An empty queue then means that they have all been deleted.
-func (v *View) SkipTo(q int, offset int64) error {
-	return v.write(q, func(t *txn) error {
-		t.qu.caughtUp, t.qu.bookmark, t.qu.next = false, nil, offset
-		t.qu.gap, t.qu.found = offset, true
-		return nil
-	})
-}

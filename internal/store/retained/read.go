@@ -3,6 +3,7 @@ package retained
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -13,10 +14,11 @@ import (
 // to the reader. An error means that the view has failed: the entries were not applied, and no
 // later ones can be.
 func (v *View) Read(q int, entries []view.Entry, next int64, bookmark []byte) error {
+	now := v.opts.Elapsed()
 	err := v.write(q, func(t *txn) error {
 		for i := range entries {
 			if en := &entries[i]; en.Offset >= t.qu.next {
-				if err := t.read(en); err != nil {
+				if err := t.read(en, now); err != nil {
 					return fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, q, err)
 				}
 			}
@@ -37,7 +39,7 @@ func (v *View) Read(q int, entries []view.Entry, next int64, bookmark []byte) er
 }
 
 // read applies a record.
-func (t *txn) read(en *view.Entry) error {
+func (t *txn) read(en *view.Entry, now time.Duration) error {
 	v := t.v
 	v.stats.Read.Add(1)
 	e := &entry{head: head{offset: en.Offset, stored: en.Time}, raw: en.Data}
@@ -47,17 +49,23 @@ func (t *txn) read(en *view.Entry) error {
 		return nil
 	}
 	v.notePublishTime(e.rec.time)
+	t.qu.history.add(e, now)
+	if e.rec.rewritten {
+		v.copies.Add(1)
+	}
+
 	prev, err := t.get(e.rec.Topic)
 	if err != nil {
 		return err
 	}
 	age := newer
 	if prev != nil {
-		age = prev.compare(&e.rec)
+		age = prev.compare(e, t.qu.isUnconfirmed(prev))
 	}
 	switch age {
 	case older:
 		v.stats.Older.Add(1)
+		t.qu.history.noteIgnored(e, prev)
 		// rewrite the tombstone, or the older record could outlive it in the log
 		if prev.kind() == keyTombstone && e.kind() == keyRetained {
 			prev.offset = lost

@@ -43,17 +43,53 @@ func (t *txn) markLost(e *entry) error {
 // If the queue is empty, however, no other node was running, and the entries are still rewritten.
 func (v *View) Rebuild(q int, from int64, gap bool) error {
 	err := v.write(q, func(t *txn) error {
-		t.qu.caughtUp, t.qu.bookmark, t.qu.next = false, nil, from
+		t.qu.restartAt(from)
 		if gap {
 			t.qu.gap, t.qu.found = from, false
 			return nil
 		}
+		t.qu.gap = min(t.qu.gap, from) // Whatever is read again is not missed any more.
 		return t.each(t.markLost)
 	})
 	if err != nil {
 		return fmt.Errorf("update the retained message view: %w", err)
 	}
 	return nil
+}
+
+// SkipTo is like Rebuild after a gap, if all current messages are known to have been rewritten at
+// or after the given offset. An empty queue then means that they have all been deleted.
+func (v *View) SkipTo(q int, offset int64) error {
+	return v.write(q, func(t *txn) error {
+		t.qu.restartAt(offset)
+		t.qu.gap, t.qu.found = offset, true
+		return nil
+	})
+}
+
+// SkipAhead continues queue q at a starting point, which reflects all records from the offset
+// origin on. It does nothing if the view has an entry that the point's author may not have known.
+func (v *View) SkipAhead(q int, offset, origin int64) error {
+	qu, now := v.stateOf(q), v.opts.Now()
+	isEmpty, isOnlyCopy := true, false
+	err := v.visit(func(of int, e *entry) {
+		if of == q {
+			isEmpty = false
+			isOnlyCopy = isOnlyCopy || (e.offset < origin && v.isNeeded(e, now) && !qu.isUnconfirmed(e))
+		}
+	})
+
+	switch {
+	case err != nil, isOnlyCopy:
+		return err
+	case isEmpty: // Without a gap, Begin need not scan the view.
+		return v.write(q, func(t *txn) error {
+			t.qu.restartAt(offset)
+			t.qu.gap = 0
+			return nil
+		})
+	}
+	return v.SkipTo(q, offset)
 }
 
 // each calls f for every entry of the queue. f may modify the entry. The changes are committed in

@@ -30,12 +30,11 @@ func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next 
 		}
 		return !v.isExpired(e, now) && (e.stored < d.Dropped || opts.Chosen(e.rec.Topic))
 	}
-	recs, next, err = v.selectRecords(after, want)
-	v.stats.Renewed.Add(int64(len(recs)))
-	return recs, next, err
+	return v.selectRecords(after, want)
 }
 
-// selectRecords returns one batch of the wanted entries, as rewritten records.
+// selectRecords returns one batch of the wanted entries, as rewritten records. It omits the queues
+// that have not caught up, because their entries may have been deleted long ago.
 func (v *View) selectRecords(after string, want func(*entry) bool) (recs []view.Entry, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -47,8 +46,15 @@ func (v *View) selectRecords(after string, want func(*entry) bool) (recs []view.
 		from = []byte(after)
 	}
 	kind := from[0]
-	batch, at, err := scanEntries(v.db, from, kind, maxScanSteps, want)
+	before := v.states()
+	batch, at, err := scanEntries(v.db, from, kind, maxScanSteps, func(e *entry) bool {
+		return want(e) && before[v.QueueOf(e.rec.Topic)].caughtUp
+	})
+	current := v.states()
 	for _, e := range batch {
+		if q := v.QueueOf(e.rec.Topic); current[q].restarts != before[q].restarts {
+			continue
+		}
 		rec := slices.Clone(e.raw)
 		rec[atFlags] |= flagRewritten
 		annotation, err := annotationOf(v.db, &e.rec.Record)

@@ -41,3 +41,23 @@ func scanEntries(r pebble.Reader, from []byte, kind byte, limit int, want func(e
 	})
 	return batch, next, err
 }
+
+// visit calls f for every entry and its queue. The entry is valid only during the call. Entries
+// that change in the meantime may be missed.
+func (v *View) visit(f func(q int, e *entry)) error {
+	done, err := v.keeper.Use()
+	if err != nil {
+		return err
+	}
+	defer done()
+
+	for _, kind := range []byte{keyRetained, keyTombstone} {
+		for from := []byte{kind}; from != nil && err == nil; {
+			_, from, err = scanEntries(v.db, from, kind, maxScanSteps, func(e *entry) bool {
+				f(v.QueueOf(e.rec.Topic), e)
+				return false
+			})
+		}
+	}
+	return err
+}

@@ -1,6 +1,7 @@
 package retained
 
 import (
+	"encoding/binary"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,14 +18,24 @@ type simLog struct {
 	entries []view.Entry
 	seqs    []int64 // each entry's position among all records ever appended
 	synced  int64   // entries below this offset survive a truncation
+	starts  []simStart
+}
+
+// simMark identifies a record by the offset after it and by its sequence number.
+type simMark struct{ next, seq int64 }
+
+func (m simMark) encode() []byte { return binary.AppendVarint(binary.AppendVarint(nil, m.next), m.seq) }
+
+func parseSimMark(b []byte) simMark {
+	d := view.Decoder{B: b}
+	return simMark{d.Int(), d.Int()}
 }
 
 func (l *simLog) end() int64 { return l.first + int64(len(l.entries)) }
 
-// isGone reports whether a truncation has removed the record with sequence number seq. next is the
-// offset that followed that record.
-func (l *simLog) isGone(next, seq int64) bool {
-	return next > l.first && (next > l.end() || l.seqs[next-1-l.first] != seq)
+// isGone reports whether a truncation has removed a record.
+func (l *simLog) isGone(m simMark) bool {
+	return m.next > l.first && (m.next > l.end() || l.seqs[m.next-1-l.first] != m.seq)
 }
 
 // append stores a record in the log.

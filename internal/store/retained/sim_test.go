@@ -1,7 +1,6 @@
 package retained
 
 import (
-	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -48,7 +47,7 @@ type sim struct {
 	ended [simTopics]int64 // like the seen field, but only for messages with an empty payload
 	steps []string         // the most recent steps, for failure messages
 
-	count struct{ published, stored, doubled, truncations, trims, gaps, crashes, healed int }
+	count struct{ published, stored, doubled, truncations, trims, gaps, crashes, healed, starts, skips int }
 }
 
 // simRecord is the message that a record describes.
@@ -68,6 +67,9 @@ type simNode struct {
 	begun    [simQueues]bool
 	goal     [simQueues]int64 // where the queue ended when the node started to read it
 	net      []simPacket      // records that the node has appended but the log has not stored yet
+
+	compaction *Compaction        // the one in progress, or nil
+	proofs     [simQueues]simMark // of the starting points that the node has last skipped to
 }
 
 // simPacket is a record in flight to the log.
@@ -111,10 +113,10 @@ func (n *simNode) start() {
 	n.up, n.compared, n.begun = true, [simQueues]bool{}, [simQueues]bool{}
 	v, err := Open(Options{
 		Dir: "view", FS: n.fs, Queues: simQueues, Now: func() int64 { return n.s.now.UnixMilli() }, Logger: slog.New(slog.DiscardHandler),
-		Late: func(*store.Record) {}, Failed: func(err error) { n.s.t.Error(err) },
+		Late: func(*store.Record) {}, Failed: func(err error) { n.s.t.Error(err) }, Elapsed: n.s.elapsed,
 	})
 	n.s.check(err)
-	n.v = v
+	n.v, n.compaction = v, nil
 	n.s.note("node %d starts", n.slot)
 }
 
@@ -145,6 +147,9 @@ func simTopic(i int) string { return fmt.Sprintf("f%d/%d", i%3, i) }
 // publish appends a message to a random topic and puts its record in flight.
 func (s *sim) publish(n *simNode) {
 	i := s.rng.IntN(simTopics)
+	if s.rng.IntN(20) > 0 { // Some topics change so rarely that their records have to be rewritten.
+		i /= 2
+	}
 	s.last[i]++
 	payload := fmt.Sprint(s.last[i])
 	if s.rng.IntN(4) == 0 {
@@ -186,18 +191,20 @@ func (s *sim) read(n *simNode, q, limit int) bool {
 	l := &s.log[q]
 	if !n.compared[q] {
 		s.compare(n, q)
+		s.offerStart(n, q)
 	}
 	next, _ := n.v.Next(q)
 	if next < l.first {
 		s.count.gaps++
 		s.rebuild(n, q, true)
+		s.offerStart(n, q)
 		next, _ = n.v.Next(q)
 	}
 	entries := l.entries[next-l.first:]
 	entries = entries[:min(limit, len(entries))]
 	if len(entries) > 0 {
 		to := next + int64(len(entries))
-		s.check(n.v.Read(q, entries, to, binary.BigEndian.AppendUint64(nil, uint64(l.seqs[to-1-l.first]))))
+		s.check(n.v.Read(q, entries, to, simMark{to, l.seqs[to-1-l.first]}.encode()))
 		next = to
 	}
 	if !n.begun[q] && next >= n.goal[q] {
@@ -211,12 +218,11 @@ func (s *sim) read(n *simNode, q, limit int) bool {
 // compare checks whether the records that a node has read still exist, as the real reader does
 // after reconnecting.
 func (s *sim) compare(n *simNode, q int) {
+	l := &s.log[q]
 	next, bookmark := n.v.Next(q)
-	n.compared[q], n.goal[q] = true, s.log[q].end()
-	if len(bookmark) == 0 {
-		return
-	}
-	if s.log[q].isGone(next, int64(binary.BigEndian.Uint64(bookmark))) {
+	n.compared[q], n.goal[q] = true, l.end()
+	isIncomplete := next < n.proofs[q].next && l.isGone(n.proofs[q])
+	if next > l.first && (len(bookmark) == 0 || l.isGone(parseSimMark(bookmark)) || isIncomplete) {
 		s.rebuild(n, q, false)
 	}
 }
@@ -269,8 +275,10 @@ func (s *sim) step() {
 		}
 	case at < 550:
 		s.deliver(n)
-	case at < 950:
+	case at < 930:
 		s.read(n, s.rng.IntN(simQueues), 1+s.rng.IntN(20))
+	case at < 950:
+		s.compact(n)
 	case at < 960:
 		if n.up {
 			n.crash()

@@ -55,7 +55,7 @@ func (v *View) write(q int, f func(t *txn) error) error {
 // commit atomically commits the changes so far, with qu as the stored state of the queue. The
 // transaction remains usable.
 func (t *txn) commit(qu *queue) error {
-	if err := t.Set(queueKey(t.q), qu.encode()); err != nil {
+	if err := errors.Join(t.Set(queueKey(t.q), qu.encode()), t.Set(historyKey(t.q), qu.history.encode(qu.next))); err != nil {
 		return err
 	}
 	if len(t.counts) == 0 {

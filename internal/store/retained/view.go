@@ -35,6 +35,8 @@ type Options struct {
 	// different topics may be concurrent.
 	Late func(rec *store.Record)
 	Now  func() int64 // Now returns the current time in Unix milliseconds.
+	// Elapsed is a monotonic clock [the time since Open].
+	Elapsed func() time.Duration
 	// Failed is called once if the view cannot be written. No records are applied after that. It
 	// must not block.
 	Failed func(error)
@@ -50,6 +52,7 @@ type View struct {
 	stats Stats
 
 	latest atomic.Int64 // the highest publish time read so far
+	copies atomic.Int64 // see Copies
 
 	keeper kv.Keeper // tracks users and failures of db
 
@@ -90,6 +93,10 @@ func Open(o Options) (*View, error) {
 	if o.ViewBytes == 0 {
 		o.ViewBytes = 64 << 20
 	}
+	if o.Elapsed == nil {
+		opened := time.Now()
+		o.Elapsed = func() time.Duration { return time.Since(opened) }
+	}
 	v := &View{
 		opts: o, readMu: make([]sync.Mutex, o.Queues), queues: make([]queue, o.Queues),
 		next: make([]int64, o.Queues), watched: map[store.Queue]int64{},
@@ -128,6 +135,11 @@ func (v *View) load(db *pebble.DB) error {
 			return err
 		}
 		v.next[q] = qu.next
+		value, err = kv.Get(v.db, historyKey(q))
+		if err != nil {
+			return err
+		}
+		qu.history = loadHistory(value, qu, v.opts.Elapsed())
 		v.stats.Messages.Add(qu.count)
 		v.stats.Bytes.Add(qu.bytes)
 	}

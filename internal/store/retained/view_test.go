@@ -27,6 +27,8 @@ type world struct {
 
 func newWorld(t *testing.T) *world { return &world{t: t, now: 1_700_000_000_000} }
 
+func (w *world) elapsed() time.Duration { return time.Duration(w.now) * time.Millisecond }
+
 func (w *world) node(o Options) *View {
 	w.t.Helper()
 	if o.FS == nil {
@@ -34,6 +36,7 @@ func (w *world) node(o Options) *View {
 	}
 	o.Dir, o.Queues, o.Now, o.Logger = "view", max(o.Queues, 1), func() int64 { return w.now }, slog.New(slog.DiscardHandler)
 	o.Late = func(rec *store.Record) { w.late = append(w.late, *rec) }
+	o.Elapsed = w.elapsed
 	o.Failed = func(err error) { w.t.Error(err) }
 	v, err := Open(o)
 	if err != nil {

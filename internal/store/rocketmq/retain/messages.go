@@ -1,7 +1,6 @@
 package retain
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // Messages manages the RocketMQ topic that stores the retained messages of all nodes, and this
@@ -110,20 +108,21 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
 		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor, ViewBytes: o.ViewBytes,
-		Late: l.notifyLate, Now: l.now, Failed: l.fail, Logger: o.Logger,
+		Late: l.notifyLate, Now: l.now, Elapsed: o.Producer.Elapsed, Failed: l.fail, Logger: o.Logger,
 	})
 	if err != nil {
 		return nil, err
 	}
 	from := o.NewLog(systemlog.Options{
 		Name: "the retained message log", Impact: "retained messages stored on it may be missing or stale",
-		Fail: l.fail, Failed: o.Failed, Unwritable: l.warnUnwritable, Elapsed: o.Producer.Elapsed,
+		Fail: l.fail, Failed: o.Failed, Unwritable: l.warnUnwritable, Elapsed: o.Producer.Elapsed, SkipAhead: l.view.SkipAhead,
 	}, names)
 	for _, q := range from.Queues {
 		l.queues = append(l.queues, &queue{Queue: q})
 	}
 	from.Read(ctx, nodeView{l.view, l})
 	c.Tasks.Go(l.runTimers)
+	c.Tasks.Go(l.runCompaction)
 	return l, nil
 }
 
@@ -136,7 +135,7 @@ type nodeView struct {
 	l *Messages
 }
 
-// Seek implements systemlog.View. It does nothing, because retained messages have no snapshots.
+// Seek implements systemlog.View. It does nothing, because the Reader finds the starting point.
 func (nodeView) Seek(int, int64) error { return nil }
 
 // Begin implements systemlog.View. It triggers a rewrite of any records that the log has lost.
@@ -181,51 +180,6 @@ func (l *Messages) runTimers() {
 			return
 		}
 	}
-}
-
-// RenewRetained rewrites the records that brokers are about to delete or have lost. It waits for
-// each batch before it starts the next.
-func (l *Messages) RenewRetained() {
-	if l == nil {
-		return
-	}
-	due := retained.RenewOptions{Chosen: l.opts.Chosen}
-	for _, q := range l.queues {
-		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Current().Broker))
-	}
-	for after := ""; l.ctx.Err() == nil; {
-		recs, next, err := l.view.Renew(after, &due)
-		if err != nil {
-			if !errors.Is(err, store.ErrClosed) {
-				l.fail(err)
-			}
-			return
-		}
-		if l.rewrite(recs) != nil {
-			l.registry.RenewLater()
-		}
-		after = next
-		if next == "" {
-			return
-		}
-	}
-}
-
-// rewrite writes records again, and returns when each has been written or has failed.
-func (l *Messages) rewrite(recs []view.Entry) error {
-	var written sync.WaitGroup
-	errs := make([]error, len(recs))
-	for i, rec := range recs {
-		written.Add(1)
-		q := l.queues[l.view.QueueOf(retained.TopicOf(rec.Data))]
-		deadline := l.producer.Deadline()
-		q.Writer.Append(systemlog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: deadline, Done: func(err error) {
-			errs[i] = err
-			written.Done()
-		}})
-	}
-	written.Wait()
-	return cmp.Or(errs...)
 }
 
 // FindRetained returns the retained messages that match filter; see store.Store. The result

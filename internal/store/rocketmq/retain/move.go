@@ -1,6 +1,7 @@
 package retain
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,17 +18,17 @@ func (v nodeView) Rebuild(q int, from int64, gap bool) error {
 // CarryRetained reports whether no queue q has a current record below offsets[q]. If some do and
 // rewrite is true, it writes them again, so that a later call succeeds.
 func (l *Messages) CarryRetained(offsets []int64, rewrite bool) (done bool, err error) {
+	// The view returns no records of a queue that is being rebuilt.
+	isStale := func(q *queue) bool { return q.MovedAt() < offsets[q.Number] }
 	done = true
 	for after := ""; l.ctx.Err() == nil; {
+		wasStale := slices.ContainsFunc(l.queues, isStale)
 		recs, next, err := l.view.RecordsBelow(after, offsets)
-		// A view that is being rebuilt may have messages that have been deleted since.
-		isStale := slices.ContainsFunc(l.queues, func(q *queue) bool { return q.MovedAt() < offsets[q.Number] })
 		done = done && len(recs) == 0
-		if err != nil || isStale || (!done && !rewrite) {
+		if err != nil || wasStale || slices.ContainsFunc(l.queues, isStale) || (!done && !rewrite) {
 			return false, err
 		}
-		l.view.Stats().Renewed.Add(int64(len(recs)))
-		if err := l.rewrite(recs); err != nil || next == "" {
+		if err := cmp.Or(l.rewrite(recs)...); err != nil || next == "" {
 			return done, err
 		}
 		after = next

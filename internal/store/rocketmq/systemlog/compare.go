@@ -12,7 +12,8 @@ import (
 // bookmark is the checkpoint that the view stores for the Reader. Its Offset is one of the view.
 type bookmark struct {
 	logical.Checkpoint
-	Seal string `json:"Seal,omitempty"` // segment.key
+	Seal  string `json:"Seal,omitempty"`  // segment.key
+	Start string `json:"Start,omitempty"` // starts.text
 }
 
 // compare checks that the queue still contains what was read from it, and fetches its end offset.
@@ -52,6 +53,12 @@ func (r *Reader) compareCheckpoint(ctx context.Context, known bool) (end int64, 
 		return 0, err
 	}
 	r.generation = c.Generation
+	r.q.starts.noteFirst(s.base + c.First)
+	isIncomplete, err := r.recheckStart(ctx)
+	if err != nil {
+		return 0, err
+	}
+
 	switch {
 	case c.Truncated >= 0:
 		s.unsealed.Store(min(s.unsealed.Load(), c.Truncated))
@@ -64,7 +71,7 @@ func (r *Reader) compareCheckpoint(ctx context.Context, known bool) (end int64, 
 	// The checkpoint cannot be verified if it identifies no message, or if its message has been
 	// deleted and later messages exist. Read the queue again from its beginning. Any records that
 	// are in the view but not in the queue are then rewritten.
-	case !known, at.Offset == c.First && 0 < c.First && c.First < c.End:
+	case !known, isIncomplete, at.Offset == c.First && 0 < c.First && c.First < c.End:
 		err = r.startOver(ctx, s, c.First, false)
 	}
 	return s.base + c.End, err
@@ -79,13 +86,18 @@ func (r *Reader) compareSealed(ctx context.Context, known bool) (end int64, err 
 		return 0, err
 	}
 	end = last.base + newest.End
+	isIncomplete, err := r.recheckStart(ctx)
+	if err != nil {
+		return 0, err
+	}
+
 	obsolete := r.chain.isObsolete(s)
 	if obsolete && (r.checkpoint.Time == 0 || !s.Broker.Listed.Load()) {
 		return end, r.startOver(ctx, last, newest.First, true)
 	}
 	switch c, intact, err := r.compareSeal(ctx, s); {
 	case intact:
-		_, err = r.compareCheckpoint(ctx, known)
+		_, err = r.compareCheckpoint(ctx, known && !isIncomplete)
 		return end, err
 	case obsolete && ctx.Err() == nil, err == nil && c.Truncated < 0:
 		return end, r.startOver(ctx, last, newest.First, true)
@@ -105,8 +117,13 @@ func (r *Reader) compareSeal(ctx context.Context, s *segment) (c logical.Compari
 }
 
 // startOver rebuilds the view from the first broker offset of s, or from the earlier segments that
-// are still needed and lead to it without a gap.
+// are still needed and lead to it without a gap. A starting point that the view has passed will
+// also do, because its proof shows that nothing before it has changed.
 func (r *Reader) startOver(ctx context.Context, s *segment, first int64, gap bool) error {
+	if from := r.q.starts.current.offset; s.base+first < from && from <= r.checkpoint.Offset {
+		return r.rebuild(from, gap)
+	}
+
 	for first == 0 && s.index > registry.FirstNeeded(r.chain.moves) {
 		previous := r.chain.segments[s.index-1]
 		c, intact, err := r.compareSeal(ctx, previous)
@@ -128,6 +145,9 @@ func (r *Reader) loadCheckpoint() (known bool) {
 	var n bookmark
 	if err := json.Unmarshal(stored, &n); err != nil || n.Offset != next || n.Time == 0 || n.Seal != r.chain.at(next).key {
 		n.Checkpoint = logical.Checkpoint{Offset: next}
+	}
+	if r.q.starts.current.offset == 0 {
+		r.q.starts.set(parseStart(n.Start))
 	}
 	r.checkpoint = n.Checkpoint
 	return r.checkpoint.Time != 0 || next == 0

@@ -18,7 +18,7 @@ func TestUnreadableQueueFailsRecords(t *testing.T) {
 		p.ServeStoredMessages()
 		l := newLog(t, p, Options{Elapsed: func() time.Duration { return time.Since(start) }})
 		write := func() error {
-			_, err := l.sendTagged(t.Context(), l.Queues[0].Current().Name, tag, appendRecord(nil, []byte("other")))
+			_, err := l.sendTagged(t.Context(), l.Queues[0].Current().Name, tag, appendRecord(nil, []byte("other")), nil)
 			testutil.Must(t, err)
 			done, deadline := make(chan error, 1), time.Since(start)+time.Second
 			l.Queues[0].Writer.Append(Record{Data: []byte("x"), Deadline: deadline, Done: func(err error) { done <- err }})

@@ -34,9 +34,10 @@ type Queue struct {
 	log     *Log
 	chain   atomic.Pointer[chain]
 	chainMu sync.Mutex // held while chain is replaced
+	starts  starts
 }
 
-// Options configures a Log. All fields except TooLarge, Elapsed and ProgressInterval are required.
+// Options configures a Log. The fields from TooLarge on are optional.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -61,6 +62,9 @@ type Options struct {
 	// Elapsed is the clock for Record.Deadline. If it is nil, records are retried for as long as
 	// the store is open.
 	Elapsed func() time.Duration
+	// SkipAhead gives the log starting points (start.go). It offers one to a view that is behind
+	// it, and may change the result of View.Next.
+	SkipAhead func(q int, offset, origin int64) error
 	// ProgressInterval is how often the remaining backlog is logged at startup. The default is 10
 	// s.
 	ProgressInterval time.Duration

@@ -29,7 +29,7 @@ func (l *Log) SuccessorTopics(from *cluster.Broker) (topics []string) {
 func (l *Log) TestSuccessors(ctx context.Context, from, to *cluster.Broker) error {
 	for _, topic := range l.SuccessorTopics(from) {
 		spare := cluster.QueueName{Topic: topic, Broker: to.Name, ID: int32(len(l.Queues))}
-		at, err := l.sendTagged(ctx, spare, skipTag, []byte("test"))
+		at, err := l.sendTagged(ctx, spare, skipTag, []byte("test"), nil)
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (q *Queue) Move(ctx context.Context, from, to *cluster.Broker) error {
 	if err != nil {
 		return err
 	}
-	if _, err := l.sendTagged(ctx, s.Name, sealTag, appendRecord(nil, body)); err != nil {
+	if _, err := l.sendTagged(ctx, s.Name, sealTag, appendRecord(nil, body), nil); err != nil {
 		return err
 	}
 	return q.awaitSeal(ctx, s)
@@ -140,5 +140,5 @@ func (l *Log) WriteToOldVersions(ctx context.Context, record []byte) {
 			firsts = append(firsts, s)
 		}
 	}
-	cluster.ForEachParallel(firsts, func(s *segment) { _, _ = l.sendTagged(ctx, s.Name, skipTag, appendRecord(nil, record)) })
+	cluster.ForEachParallel(firsts, func(s *segment) { _, _ = l.sendTagged(ctx, s.Name, skipTag, appendRecord(nil, record), nil) })
 }

@@ -41,7 +41,7 @@ func TestNoPauseWhileBehind(t *testing.T) {
 		l.Read(t.Context(), v)
 
 		for range messages {
-			_, err := l.sendTagged(t.Context(), l.Queues[0].Current().Name, tag, appendRecord(nil, []byte("x")))
+			_, err := l.sendTagged(t.Context(), l.Queues[0].Current().Name, tag, appendRecord(nil, []byte("x")), nil)
 			testutil.Must(t, err)
 			synctest.Wait()
 		}

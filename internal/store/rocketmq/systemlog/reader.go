@@ -182,6 +182,9 @@ func (r *Reader) step(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.followStart(ctx); err != nil {
+		return err
+	}
 	r.remaining.Store(r.end - r.checkpoint.Offset)
 	if !r.caughtUp && r.checkpoint.Offset >= r.end {
 		if r.needsAnotherRound() {
@@ -284,6 +287,7 @@ func (r *Reader) jump() {
 // View.Rebuild.
 func (r *Reader) rebuild(from int64, gap bool) error {
 	r.restartAt(from)
+	r.q.starts.searched = false
 	if err := r.log.view.Rebuild(r.q.Number, from, gap); err != nil {
 		return &viewError{err}
 	}
@@ -336,6 +340,7 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 			return cluster.ErrStop
 		}
 		r.q.Writer.noteRead(next.Key, m.QueueOffset)
+		r.q.starts.noteMessage(m)
 		entries = r.appendEntries(entries, m)
 		return nil
 	})
@@ -347,6 +352,7 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		res.NextOffset = next.Offset
 		r.pull.Advance(res, n)
 		s.noteUnsealed(next.Offset)
+		r.q.starts.noteFirst(s.base + res.MinOffset)
 		r.q.Writer.settle()
 	case !errors.Is(err, cluster.ErrStop):
 		return err
@@ -392,7 +398,7 @@ func (r *Reader) appendEntries(entries []view.Entry, m *message.Message) []view.
 
 // apply passes the entries that were read up to r.checkpoint to the view.
 func (r *Reader) apply(entries []view.Entry) error {
-	stored, err := json.Marshal(bookmark{r.checkpoint, r.segment.key})
+	stored, err := json.Marshal(bookmark{r.checkpoint, r.segment.key, r.q.starts.text})
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 // The tags of the messages that hold no records for the view.
 const (
 	sealTag = "MQTT_SYS_SEAL"
-	skipTag = "MQTT_SYS_SKIP" // see Log.WriteToOldVersions
+	skipTag = "MQTT_SYS_SKIP" // see Log.WriteToOldVersions and Queue.announce
 )
 
 // seal is the only record of a message with sealTag. Only the first seal of a segment counts.
@@ -75,13 +75,14 @@ func (q *Queue) addMoves(moves []registry.Move) {
 	q.log.followMoves() // The registry does not call it if another goroutine is about to.
 }
 
-// sendTagged writes one message past the Writer, and returns its broker offset.
-func (l *Log) sendTagged(ctx context.Context, to cluster.QueueName, tag string, body []byte) (int64, error) {
+// sendTagged writes one message past the Writer, and returns its broker offset. extra are further
+// encoded properties.
+func (l *Log) sendTagged(ctx context.Context, to cluster.QueueName, tag string, body, extra []byte) (int64, error) {
 	var offset int64
 	props, err := codec.SystemProperties(l.opts.IDs, tag)
 	if err == nil {
 		offset, err = l.cluster.WriteSync(ctx, l.cluster.BrokerNamed(to.Broker), &remoting.SendRequest{
-			Topic: to.Topic, QueueID: to.ID, BrokerName: to.Broker, Born: time.Now(), Properties: string(props), Body: body,
+			Topic: to.Topic, QueueID: to.ID, BrokerName: to.Broker, Born: time.Now(), Properties: string(props) + string(extra), Body: body,
 		})
 	}
 	if err != nil {

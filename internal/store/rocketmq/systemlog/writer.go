@@ -154,6 +154,9 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	if err == nil {
 		props, err = appendAnnotations(props, batch)
 	}
+	if err == nil {
+		props, err = w.queue.appendStart(props)
+	}
 	if err != nil {
 		w.handleFailure(batch, wait, err)
 		return

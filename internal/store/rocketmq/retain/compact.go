@@ -1,0 +1,131 @@
+package retain
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+const (
+	// compactInterval is the least time between two checks. Up to as much is added at random, so
+	// that one node starts first.
+	compactInterval   = 10 * time.Second
+	compactRetryDelay = 5 * time.Minute // after a failed write
+	// Every node has to apply the rewritten records, so their rate per second is limited.
+	compactRecordRate = 5000
+	compactByteRate   = 2 << 20
+)
+
+// runCompaction advances the starting points of the log until the store closes. See
+// docs/design/compaction.md.
+func (l *Messages) runCompaction() {
+	for {
+		copies := l.view.Copies()
+		if !syncutil.Sleep(l.ctx, compactInterval+rand.N(compactInterval)) {
+			return
+		}
+
+		if err := l.compact(l.refreshStarts(), copies); err != nil && l.ctx.Err() == nil {
+			l.log.Warn("failed to compact the retained message log", "err", err, "hint", "until it succeeds, new nodes start more slowly")
+			syncutil.Sleep(l.ctx, compactRetryDelay)
+		}
+	}
+}
+
+// refreshStarts passes the starting points to the view, and keeps them easy to find. It returns the
+// queues that are in service.
+func (l *Messages) refreshStarts() (queues []int) {
+	ctx, cancel := l.cluster.QueryContext()
+	defer cancel()
+	for _, q := range l.queues {
+		if q.Reader.CatchUpErr() != nil || !q.Reader.IsReadable() {
+			continue
+		}
+		l.view.ForgetHistory(q.Number, q.Start())
+		if q.Current().Broker.MayWrite() && q.RepeatStart(ctx) == nil {
+			queues = append(queues, q.Number)
+		}
+	}
+	return queues
+}
+
+// compact makes one attempt to compact the given queues. copies is an earlier count of the
+// rewritten records that the view has read. If there are more, another node is at work, and this
+// one yields.
+func (l *Messages) compact(queues []int, copies int64) error {
+	now := l.producer.Elapsed()
+	if l.view.Copies() > copies || !l.view.MayCompact(queues, now) {
+		return nil
+	}
+	current, _ := l.catchUp(queues)
+	c, err := l.view.PlanCompaction(current, now)
+	if err != nil || len(c.Queues()) == 0 {
+		return err
+	}
+
+	var failure error
+	for after, more := "", true; more; more = after != "" {
+		var recs []view.Entry
+		recs, after, err = c.Records(after)
+		if err != nil || l.view.Copies() > copies {
+			return cmp.Or(err, failure)
+		}
+		copies += int64(len(recs))
+		failure = cmp.Or(failure, l.rewriteBatch(c, recs))
+	}
+	return cmp.Or(failure, l.setStarts(c))
+}
+
+// rewriteBatch writes records at the limited rate, and reads them back. It abandons the queues for
+// which that fails, so that one broker does not delay the others.
+func (l *Messages) rewriteBatch(c *retained.Compaction, recs []view.Entry) error {
+	if len(recs) == 0 {
+		return nil
+	}
+
+	errs, size := l.rewrite(recs), 0
+	for i, rec := range recs {
+		size += len(rec.Data)
+		if errs[i] != nil {
+			c.Abandon(l.view.QueueOf(retained.TopicOf(rec.Data)))
+		}
+	}
+	syncutil.Sleep(l.ctx, max(time.Duration(len(recs))*time.Second/compactRecordRate, time.Duration(size)*time.Second/compactByteRate))
+
+	// A view that is behind could rewrite a value that was deleted long ago.
+	_, behind := l.catchUp(c.Queues())
+	for _, q := range behind {
+		c.Abandon(q)
+	}
+	return cmp.Or(errs...)
+}
+
+func (l *Messages) setStarts(c *retained.Compaction) error {
+	starts, err := c.Finish()
+	for _, s := range starts {
+		ctx, cancel := l.cluster.QueryContext()
+		err = cmp.Or(err, l.queues[s.Queue].SetStart(ctx, s.Offset, s.Proof))
+		cancel()
+	}
+	return err
+}
+
+// catchUp divides queues by whether the view reaches their present end in time.
+func (l *Messages) catchUp(queues []int) (current, behind []int) {
+	for _, q := range queues {
+		ctx, cancel := l.cluster.QueryContext()
+		err := l.queues[q].AwaitEnd(ctx, func(ctx context.Context, end int64) error { return l.view.Wait(ctx, q, end) })
+		cancel()
+		if err == nil {
+			current = append(current, q)
+		} else {
+			behind = append(behind, q)
+		}
+	}
+	return current, behind
+}
