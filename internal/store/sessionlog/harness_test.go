@@ -45,10 +45,12 @@ type node struct {
 	oversized   []pendingAppend // refused appends, which the next read reports
 	unavailable error
 	taken       []string
+	shared      int // number of calls to Options.Shared
 	closed      bool
 	refusal     error // the ErrUpgrade that has stopped the node
 
 	legacy  bool              // see legacy_harness_test.go
+	is05    bool              // its heartbeats announce version 0.5
 	reloads [worldQueues]bool // the node has jumped back in the queue to load a snapshot
 }
 
@@ -86,7 +88,7 @@ func (w *world) open(fs *vfs.MemFS) *node {
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: worldQueues, Log: n, Taken: func(client string) { n.taken = append(n.taken, client) },
 		Now: func() time.Time { return w.now }, NewID: func() uint64 { w.ids++; return w.ids }, Logger: slog.New(slog.DiscardHandler),
-		Finalize: w.finalize, Snapshots: w.snapshots,
+		Finalize: w.finalize, Snapshots: w.snapshots, Shared: func(string) { n.shared++ },
 	})
 	if err != nil {
 		w.t.Fatal(err)
@@ -134,6 +136,9 @@ func (n *node) Append(q int, record []byte) {
 		if record == nil {
 			return
 		}
+	}
+	if n.is05 {
+		record = asRecordOf05(record)
 	}
 	if n.w.maxRecord > 0 && len(record) > n.w.maxRecord {
 		n.oversized = append(n.oversized, pendingAppend{q, record})

@@ -38,6 +38,20 @@ func asLegacyRecord(data []byte) []byte {
 	return data
 }
 
+// asRecordOf05 returns a record as version 0.5 would write it.
+func asRecordOf05(data []byte) []byte {
+	var r record
+	if err := r.parse(data); err != nil || r.kind != kindHeartbeat {
+		return data
+	}
+	d := newDecoder(r.body)
+	d.Positions()
+	positions := slices.Clone(r.body[:len(r.body)-len(d.B)])
+	version := min(d.Int(), moveRules)
+	r.body = append(binary.AppendVarint(positions, version), d.B...)
+	return r.append(nil)
+}
+
 func asLegacyEntries(entries []Entry) []Entry {
 	entries = slices.Clone(entries)
 	for i := range entries {

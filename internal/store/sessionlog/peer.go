@@ -37,11 +37,13 @@ type peer struct {
 //	6	snapshots, which do not affect validation
 //	7	ordered groups; the node also never serves a guessed state
 //	8	queues that move to another broker, which does not affect validation
+//	9	quotas of units in all groups, which do not affect validation
 const (
-	rules         = 8
+	rules         = 9
 	snapshotRules = 6
 	orderRules    = 7
 	moveRules     = 8
+	quotaRules    = 9
 )
 
 // maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
@@ -127,6 +129,25 @@ func (x *txn) isAlive(node uint64) bool {
 func mayPublish(peers map[uint64]*peer, node uint64) bool {
 	p := peers[node]
 	return p != nil && !p.fenced
+}
+
+// applyToPeers applies a heartbeat or a fence, and reports whether it was accepted. If the record
+// changes how units are assigned, every group counts as changed, so that its nodes look again.
+func (x *txn) applyToPeers(r *record) (accepted bool, err error) {
+	supported := allSupportQuotas(x.peers)
+	if r.kind == kindHeartbeat {
+		accepted, err = x.applyHeartbeat(r)
+	} else {
+		accepted, err = x.applyFence(r)
+	}
+	if err != nil || supported == allSupportQuotas(x.peers) {
+		return accepted, err
+	}
+
+	return accepted, x.eachShare(func(filter string, s *share) error {
+		x.noteShare(filter, s)
+		return nil
+	})
 }
 
 // applyHeartbeat validates and applies a heartbeat. It reports whether the heartbeat was accepted.

@@ -38,7 +38,8 @@ func FuzzShare(f *testing.F) {
 		if err == nil {
 			s.report(7, &r, 1000)
 			s.fence(7, 1001)
-			s.part(8, jobs, 0)
+			s.part(8, jobs, 0, false)
+			s.part(8, jobs, 0, true)
 		}
 	})
 }

@@ -111,7 +111,7 @@ func TestSharesUnits(t *testing.T) {
 func TestSharesWeights(t *testing.T) {
 	w := newWorld(t, 2)
 	ss := w.sharers(t, 30, 2)
-	if few := bits.OnesCount16(uint16(ss[1].units)); few > 5 {
+	if few := bits.OnesCount16(uint16(ss[1].units)); few != 1 {
 		t.Errorf("the node with 2 of 32 members holds %d of 16 units", few)
 	}
 	ss[0].members = 0

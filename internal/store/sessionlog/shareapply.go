@@ -34,11 +34,16 @@ func (x *txn) share(filter string) (*share, error) {
 
 // putShare stores the state of a group, or deletes the group if s is nil.
 func (x *txn) putShare(filter string, s *share) error {
-	x.shares = append(x.shares, shareChange{filter, s != nil && s.hasOrphanedUnits(), s != nil && len(s.nodes) == 0, s})
+	x.noteShare(filter, s)
 	if s == nil {
 		return x.Delete(shareKey(x.q, filter))
 	}
 	return x.Set(shareKey(x.q, filter), s.encode(nil))
+}
+
+// noteShare adds a group to the ones that the current record has changed.
+func (x *txn) noteShare(filter string, s *share) {
+	x.shares = append(x.shares, shareChange{filter, s != nil && s.hasOrphanedUnits(), s != nil && len(s.nodes) == 0, s})
 }
 
 // shareChange records that a group has changed.
@@ -110,6 +115,16 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 // fenceShares removes a node from all groups in the queue that it belongs to. It passes each
 // updated group to the callback, which is responsible for writing it to the view.
 func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) error) error {
+	return x.eachShare(func(filter string, s *share) error {
+		if !s.fence(node, x.rec.Offset) {
+			return nil
+		}
+		return changed(filter, s)
+	})
+}
+
+// eachShare calls f for every group in the queue. f may write to the view.
+func (x *txn) eachShare(f func(filter string, s *share) error) error {
 	prefix := queueKey(keyShare, x.q)
 	var filters []string
 	err := x.Each(prefix, func(dbKey, _ []byte) error {
@@ -121,8 +136,8 @@ func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) err
 		if err == nil {
 			s, err = x.share(filter)
 		}
-		if err == nil && s != nil && s.fence(node, x.rec.Offset) {
-			err = changed(filter, s)
+		if err == nil && s != nil {
+			err = f(filter, s)
 		}
 	}
 	return err

@@ -113,8 +113,6 @@ func (s *share) addOrder(out *store.Share, me uint64) {
 		Active: s.order.active, Switching: s.isSwitching(), Requested: slices.Contains(s.order.wantedBy, me), ByTopic: s.order.byTopic,
 	}
 	if s.order.active {
-		assigned := s.balancedUnits(me)
-		out.Give, out.Take = out.Mine&^assigned, assigned&s.unitsOf(0)
 		out.At, out.Redo, out.Order.Orphaned = *s.cursorsByOffset(), nil, s.orphanedUnits()
 		for u := range s.units {
 			for _, o := range s.units[u].redeliveries {
@@ -125,42 +123,6 @@ func (s *share) addOrder(out *store.Share, me uint64) {
 	if out.Order.Switching {
 		out.Give, out.Take = out.Mine, 0
 	}
-}
-
-// balancedUnits returns the units that a node should keep or take in an ordered group. Each unit
-// feeds only one member, so a rendezvous hash would leave some members idle. Instead, each node has
-// a quota in proportion to its members, and keeps the units that it holds up to that quota.
-func (s *share) balancedUnits(me uint64) (assigned store.Units) {
-	quota := make([]int64, len(s.nodes))
-	for range store.ShareUnits {
-		neediest := -1
-		for i, n := range s.nodes {
-			if n.members > 0 && (neediest < 0 || quota[i]*s.nodes[neediest].members < quota[neediest]*n.members) {
-				neediest = i
-			}
-		}
-		if neediest < 0 {
-			return 0
-		}
-		quota[neediest]++
-	}
-	assign := func(u, i int) {
-		quota[i]--
-		if s.nodes[i].id == me {
-			assigned = assigned.With(u)
-		}
-	}
-	for u := range s.units {
-		if i, found := s.find(s.units[u].holder); found && s.units[u].holder != 0 && quota[i] > 0 {
-			assign(u, i)
-		}
-	}
-	for u := range s.units {
-		if s.units[u].holder == 0 {
-			assign(u, slices.IndexFunc(quota, func(left int64) bool { return left > 0 }))
-		}
-	}
-	return assigned
 }
 
 // appendFlags appends two flags as one varint.

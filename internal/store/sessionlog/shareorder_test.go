@@ -42,7 +42,7 @@ func TestOrderedUnitsAreBalanced(t *testing.T) {
 		var got [3]int
 		for step := range 12 {
 			i := step % 3
-			r, sh := orderedReport(c.members[i]), s.part(uint64(i+1), jobs, 0)
+			r, sh := orderedReport(c.members[i]), s.part(uint64(i+1), jobs, 0, true)
 			r.Units, r.Give, r.Take, got[i] = sh.Mine, sh.Give, sh.Take, bits.OnesCount16(uint16(sh.Mine))
 			s.applyEncoded(t, uint64(i+1), r, true)
 		}
@@ -80,7 +80,7 @@ func TestOldNodeJoinsOrderedGroup(t *testing.T) {
 		t.Errorf("the cursors by offset are %v, want 200", s.cursorsByOffset())
 	}
 	s.applyEncoded(t, 2, store.ShareReport{Members: 1, Take: 1}, false)
-	r.Give = s.part(1, jobs, 0).Give
+	r.Give = s.part(1, jobs, 0, false).Give
 	s.applyEncoded(t, 1, r, false)
 	if s.order.active || !reflect.DeepEqual(s.order.byTopic, &r.Ordered.ByTopic) {
 		t.Errorf("after the units were released: %+v", s.order)

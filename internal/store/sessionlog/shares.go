@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -110,7 +108,7 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 	if err != nil || s == nil {
 		return nil, err
 	}
-	out := s.part(me, filter, seen)
+	out := s.part(me, filter, seen, allSupportQuotas(g.queues[q].peers))
 	out.Peers, out.Unsettled = g.watch.exchanges[filter].peersOf(s, me), !g.writer.areAllReady()
 	if at, orphaned := g.watch.orphaned[filter]; orphaned &&
 		(!g.queues.oldestHeartbeatLocked().After(at) || g.queues.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
@@ -122,21 +120,15 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 }
 
 // part returns the units that the given node holds, and those that it should give up or take.
-func (s *share) part(me uint64, filter string, seen int64) *store.Share {
+// supported is the result of allSupportQuotas.
+func (s *share) part(me uint64, filter string, seen int64, supported bool) *store.Share {
 	out := &store.Share{Version: s.version, Generation: s.created, Founded: s.start, Since: s.since}
 	if n := s.node(me); n != nil {
 		out.Members = int(n.members)
 	}
 	for u := range s.units {
 		un := &s.units[u]
-		mine, assignee := un.holder == me, s.assignee(filter, u)
-		switch {
-		case mine && assignee != me:
-			out.Give = out.Give.With(u)
-		case un.holder == 0 && assignee == me:
-			out.Take = out.Take.With(u)
-		}
-		if !mine {
+		if un.holder != me {
 			continue
 		}
 		out.Mine = out.Mine.With(u)
@@ -147,6 +139,9 @@ func (s *share) part(me uint64, filter string, seen int64) *store.Share {
 			}
 		}
 	}
+
+	assigned := s.assignedUnits(me, filter, supported)
+	out.Give, out.Take = out.Mine&^assigned, assigned&s.unitsOf(0)
 	s.addOrder(out, me)
 	return out
 }
@@ -158,26 +153,6 @@ func (s *share) orphanedUnits() (us store.Units) {
 		}
 	}
 	return us
-}
-
-// maxTickets caps how many of a node's members count toward its share of the units.
-const maxTickets = 64
-
-// assignee returns the node that should hold unit u, or 0 if no node has members. It uses a
-// rendezvous hash in which a node gets one entry, or ticket, for each connected member. All nodes
-// and versions must compute the same result.
-func (s *share) assignee(filter string, u int) uint64 {
-	var best, bestWeight uint64
-	unitKey := slices.Concat([]byte(filter), []byte{byte(u)})
-	for i := range s.nodes {
-		n := &s.nodes[i]
-		for ticket := range min(n.members, maxTickets) {
-			if w := xxhash.Sum64(slices.Concat(unitKey, []byte(nodeKey(n.id)), []byte{byte(ticket)})); best == 0 || w > bestWeight {
-				best, bestWeight = n.id, w
-			}
-		}
-	}
-	return best
 }
 
 // watchShares does the time-driven work for groups: it signals when orphaned units may be taken,

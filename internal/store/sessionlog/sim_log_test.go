@@ -81,6 +81,9 @@ func (n *simNode) Append(q int, data []byte) {
 			return
 		}
 	}
+	if n.is05 {
+		data = asRecordOf05(data)
+	}
 	n.net[q] = append(n.net[q], simPacket{data, n.s.now})
 	var r record
 	if err := r.parse(data); err != nil {

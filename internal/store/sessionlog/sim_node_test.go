@@ -21,6 +21,7 @@ type simNode struct {
 
 	up          bool
 	legacy      bool // the process behaves like version 0.2
+	is05        bool // the process announces version 0.5, and assigns units like it
 	started     time.Time
 	stopping    bool      // the node has closed its connections and accepts no new ones
 	pausedUntil time.Time // the node is paused until this time
@@ -77,6 +78,7 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, withDisk int64) {
 	n.woke, n.sending, n.outbox = time.Time{}, map[int64]*simSending{}, nil
 	wasLegacy := n.legacy
 	n.legacy = s.era == simLegacy
+	n.is05 = (s.steps+n.slot)%4 == 3 // so a restart can be an upgrade or a rollback
 	s.note(stepStart, n.slot, 0, "", withDisk, int64(boolByte(n.legacy)))
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: simQueues, Log: n, Taken: n.taken, Now: func() time.Time { return s.now },

@@ -3,6 +3,7 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -85,6 +86,9 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 	}
 	s.checkShare(n, known)
 	sh.known = *known
+	if n.is05 && known.Generation != 0 && !known.Unsettled {
+		known = s.partOf05(n, filter)
+	}
 	if sh.report == nil {
 		sh.report = &store.ShareReport{
 			Filter: filter, Start: []store.Position{{Queue: 1, Offset: sh.at}}, Generation: known.Generation,
@@ -111,8 +115,16 @@ func (s *sim) checkShare(n *simNode, sh *store.Share) {
 	}
 }
 
+// partOf05 returns the assignment that version 0.5 computes, regardless of any heartbeats.
+func (s *sim) partOf05(n *simNode, filter string) *store.Share {
+	q := n.c.queueOf(shareName(filter))
+	group, err := shareOf(n.c.db, q, filter)
+	s.must(err)
+	return group.part(n.c.nodeID(q), filter, 0, false)
+}
+
 // checkUnitsAssigned checks that, without faults, each unit of every group with members ends up
-// with exactly one holder.
+// with exactly one holder, and that the units are spread evenly unless an old node is running.
 func (s *sim) checkUnitsAssigned() {
 	rounds := 0
 	for unstable, quiet := true, 0; quiet < 3; {
@@ -133,7 +145,9 @@ func (s *sim) checkUnitsAssigned() {
 			s.failf("the assignment of units did not stabilize")
 		}
 	}
+	mixed := slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.legacy || n.is05 })
 	for g := range simGroups {
+		var parts []*store.Share
 		members, held := 0, store.Units(0)
 		for _, n := range s.nodes {
 			sh, err := n.c.Share(simFilter(g), 0)
@@ -151,9 +165,13 @@ func (s *sim) checkUnitsAssigned() {
 				s.failf("group %d: node %d holds units %016b but has no members", g, n.slot, sh.Mine)
 			}
 			held |= sh.Mine
+			parts = append(parts, sh)
 		}
 		if members > 0 && held != store.AllUnits {
 			s.failf("group %d: only units %016b have a holder", g, held)
+		}
+		if err := checkEven(parts); err != nil && !mixed {
+			s.failf("group %d: %v", g, err)
 		}
 	}
 }

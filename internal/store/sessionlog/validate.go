@@ -48,12 +48,8 @@ type outcome struct {
 // apply validates a record, and applies it if it is accepted. An error means that the view has
 // failed; a rejected record is not an error.
 func (x *txn) apply(r *record) (o outcome, err error) {
-	switch r.kind {
-	case kindHeartbeat:
-		o.accepted, err = x.applyHeartbeat(r)
-		return o, err
-	case kindFence:
-		o.accepted, err = x.applyFence(r)
+	if r.kind == kindHeartbeat || r.kind == kindFence {
+		o.accepted, err = x.applyToPeers(r)
 		return o, err
 	}
 	o.before, err = x.head(r.key)
