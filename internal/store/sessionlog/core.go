@@ -188,6 +188,7 @@ type Stats struct {
 	// started over because no node had the state.
 	Resets          atomic.Int64
 	SnapshotsLoaded atomic.Int64
+	Skips           atomic.Int64 // loaded snapshots that saved the replay from an old view
 	WillsDropped    atomic.Int64 // wills dropped because their client had too many pending wills
 }
 

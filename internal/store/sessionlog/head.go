@@ -128,6 +128,7 @@ func (h *head) decode(b []byte) error {
 //	"b" queue node            a peer
 //	"c" client                a head
 //	"d" queue client          a state saved before the queue was reread (repair.go)
+//	"f" queue number          a chunk of a snapshot that is being copied (snapshot_skip.go)
 //	"h" queue node client     index of the client IDs that a node owns
 //	"l" queue                 the next offset to read, and where reading started
 //	"t" queue time client     index of the tombstones by time
@@ -139,6 +140,7 @@ const (
 	keyPeer      = 'b'
 	keyHead      = 'c'
 	keyRepair    = 'd'
+	keyChunk     = 'f'
 	keyOwned     = 'h'
 	keyQueue     = 'l'
 	keyTombstone = 't'

@@ -109,6 +109,12 @@ func (c *Core) Begin(q int) error {
 	qu := &c.queues[q]
 	return qu.update(func() error {
 		s, end := &qu.snapshots, qu.next
+		if s.skip.isLookingAhead() {
+			end = s.skip.next
+		}
+		if err := qu.cancelSkipLocked(); err != nil {
+			return err
+		}
 		// the log ends before the offset that was passed to Seek
 		if s.status == seeking || s.status == loading {
 			if err := qu.clearLocked(s.first, keepNothing); err != nil {

@@ -60,7 +60,7 @@ func (qu *queue) loadProgress() error {
 		}
 	}
 	qu.view.sessions.Add(qu.sessions)
-	return errors.Join(qu.loadPeers(), qu.loadSnapshots())
+	return errors.Join(qu.loadPeers(), qu.loadSnapshots(), qu.deleteCopiedChunks())
 }
 
 func (qu *queue) loadSnapshots() error {
@@ -72,6 +72,7 @@ func (qu *queue) loadSnapshots() error {
 	if !ok {
 		s = newSnapshots(qu.origin, noUpgrade)
 	}
+	s.skipAttempts = maxSkipAttempts
 	qu.snapshots = s
 	switch {
 	case !ok && qu.next > 0: // a legacy version wrote the view, so it may contain guesses

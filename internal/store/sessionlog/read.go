@@ -10,10 +10,13 @@ import (
 )
 
 // Next returns the next offset to read from queue q, and the bookmark that was passed to the last
-// Read.
+// Read. There is no bookmark while the node looks ahead; see CancelLookAhead.
 func (c *Core) Next(q int) (next int64, bookmark []byte) {
 	c.queues[q].readMu.Lock()
 	defer c.queues[q].readMu.Unlock()
+	if k := c.queues[q].snapshots.skip; k.isLookingAhead() {
+		return k.next, nil
+	}
 	return c.queues[q].next, c.queues[q].bookmark
 }
 
@@ -25,7 +28,11 @@ func (c *Core) Next(q int) (next int64, bookmark []byte) {
 // If the node needs to load a snapshot, Next returns a different offset than the one passed to
 // Read. The reader must then continue at that offset, and call Begin when it reaches the end again.
 func (c *Core) Read(q int, entries []Entry, next int64, bookmark []byte) error {
-	for more := true; more; {
+	entries, more, err := c.queues[q].advanceSkip(entries, next)
+	if err != nil {
+		return fmt.Errorf("update the session view: %w", err)
+	}
+	for more {
 		// A snapshot describes the state right after the message that contains its begin record, so
 		// the batch is split there.
 		n, partNext, partBookmark := countThroughBegin(entries), next, bookmark

@@ -61,6 +61,9 @@ const (
 func (c *Core) Rebuild(q int, from int64, gap bool) error {
 	qu := &c.queues[q]
 	return qu.update(func() error {
+		if err := qu.cancelSkipLocked(); err != nil {
+			return err
+		}
 		keep := keepNothing
 		switch s := &qu.snapshots; {
 		case gap:
@@ -121,6 +124,14 @@ func (qu *queue) clearLocked(from int64, keep keepMode) error {
 			return err
 		}
 	}
+	if qu.snapshots.skip != nil { // the records that delete these groups may be skipped
+		qu.watch.noteSharesLocked(x.shares, x.now)
+	}
+	// The count still includes the sessions that an interrupted call removed before a crash.
+	miscounted := qu.sessions + x.Sessions()
+	qu.sessions -= miscounted
+	qu.view.sessions.Add(-miscounted)
+
 	qu.snapshots.closeWriter()
 	qu.snapshots = newSnapshots(from, qu.snapshots.phase)
 	qu.next, qu.origin, qu.firstTime, qu.clock, qu.lastPurge, qu.bookmark = from, 0, 0, 0, 0, nil

@@ -21,4 +21,8 @@ func TestSimulation(t *testing.T) {
 	for seed := seeds[len(seeds)-1] + 1; (time.Now().Before(end) || total.seeds < *simSeeds) && total.failed < 10; seed++ {
 		simulate(t, seed, total)
 	}
+	// a single seed may trim the log during every absence
+	if total.seeds >= 6 && total.count.skips == 0 {
+		t.Error("no returning node skipped to a snapshot")
+	}
 }

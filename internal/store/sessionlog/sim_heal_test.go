@@ -15,18 +15,7 @@ import (
 func (s *sim) heal() {
 	s.note(stepHeal, -1, 0, "")
 	ended := s.endedWills()
-	for _, n := range s.nodes {
-		n.pause(0)
-		n.unreachable = [simQueues]bool{}
-		if n.up && n.stopping {
-			s.leave(n)
-		}
-		if !n.up {
-			s.start(n, n.fs, 1)
-		}
-	}
-	s.calm(time.Second, true)
-	s.awaitServing()
+	s.resumeAll()
 	s.calm(19*time.Second, true)
 	s.checkAllPublished(ended)
 	s.calmed = true
@@ -50,6 +39,22 @@ func (s *sim) heal() {
 		s.fillDisk()
 	}
 	s.count.healed++
+}
+
+// resumeAll ends the faults of all nodes, and waits until they are serving.
+func (s *sim) resumeAll() {
+	for _, n := range s.nodes {
+		n.pause(0)
+		n.unreachable = [simQueues]bool{}
+		if n.up && n.stopping {
+			s.leave(n)
+		}
+		if !n.up {
+			s.start(n, n.fs, 1)
+		}
+	}
+	s.calm(time.Second, true)
+	s.awaitServing()
 }
 
 // calm runs the cluster for the duration d without faults or delays. It closes the connections that

@@ -68,6 +68,8 @@ func (n *simNode) completedSeq(c *simClient) int64 {
 
 func (n *simNode) awake() bool { return n.up && !n.s.now.Before(n.pausedUntil) }
 
+func (n *simNode) looksAhead(q int) bool { return n.c.queues[q].snapshots.skip.isLookingAhead() }
+
 // start starts a process on the given disk.
 func (s *sim) start(n *simNode, fs *vfs.MemFS, withDisk int64) {
 	n.fs, n.up, n.pausedUntil, n.started, n.stopping = fs, true, time.Time{}, s.now, false
@@ -133,6 +135,7 @@ func (s *sim) end(n *simNode) {
 			conn.ended = true
 		}
 	}
+	s.count.skips += n.c.stats.Skips.Load()
 	s.count.loaded += n.c.stats.SnapshotsLoaded.Load()
 	if err := n.c.Close(); err != nil {
 		s.failf("node %d failed to close: %v", n.slot, err)
@@ -237,7 +240,7 @@ func (s *sim) readEntries(n *simNode, q int, entries []Entry, meta []simMeta) {
 	}
 	n.calls++
 	s.must(n.c.Read(q, entries, next, binary.BigEndian.AppendUint64(nil, uint64(n.seen[q]))))
-	if now, _ := n.c.Next(q); now == next {
+	if now, _ := n.c.Next(q); now == next && !n.looksAhead(q) {
 		s.checkFencedRejected(n, q, meta, from, dead)
 	}
 	s.afterRead(n, q)
@@ -315,6 +318,10 @@ func (s *sim) afterRead(n *simNode, q int) {
 // compare checks whether the records that a node has read still exist, as the real reader does
 // after reconnecting.
 func (s *sim) compare(n *simNode, q int) {
+	if n.looksAhead(q) {
+		s.count.interruptedSkips++
+	}
+	s.must(n.c.CancelLookAhead(q))
 	next, bookmark := n.c.Next(q)
 	n.compared[q] = true
 	n.goal[q] = s.log[q].end()

@@ -79,7 +79,7 @@ type simQueueState struct {
 // record, regardless of when it gets there or what it started from. If keep is true and no state
 // has been recorded for that record yet, this node's state becomes the reference.
 func (s *sim) checkState(n *simNode, q int, keep bool) {
-	if !n.up || n.legacy || !n.compared[q] || n.seen[q] == 0 {
+	if !n.up || n.legacy || !n.compared[q] || n.seen[q] == 0 || n.looksAhead(q) {
 		return
 	}
 	qu := &n.c.queues[q]

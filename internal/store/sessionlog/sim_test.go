@@ -62,6 +62,8 @@ type simCount struct {
 	superseded, withdrawn, restored int64
 	// Snapshots loaded, resets in the log, and comparisons of two states at one offset.
 	loaded, resets, compared int64
+	// Skips from an old view to a snapshot, and attempts that a reconnect interrupted.
+	skips, interruptedSkips int64
 	// Counts of graceful shutdowns, of wills that were certainly due after a shutdown, and of wills
 	// that a timely reconnect canceled.
 	stops, dueAfterShutdown, spared int64
@@ -76,6 +78,7 @@ type simOdds struct {
 	// weights holds the weight of each entry in simActions.
 	weights []int
 	sum     int
+	lossy   bool // the log may lose records
 }
 
 // simAction is an event that a simulation step may choose.
@@ -210,6 +213,7 @@ func newSim(seed uint64, era simEra) *sim {
 
 // drawOdds draws the probabilities of all events. If lossy is true, the log may lose records.
 func (s *sim) drawOdds(lossy bool) (o simOdds) {
+	o.lossy = lossy
 	for _, p := range []*int{&o.reorder, &o.lost, &o.unsure, &o.twice, &o.late} {
 		*p = []int{0, 5, 20, 100}[s.rng.IntN(4)]
 	}
@@ -339,6 +343,7 @@ func runSim(seed uint64, era simEra, rounds, steps int) (s *sim, failure string)
 		s.heal()
 		s.advanceEra()
 	}
+	s.runAbsences()
 	return s, ""
 }
 
@@ -420,6 +425,8 @@ func (c *simCount) add(o *simCount) {
 	c.withdrawn += o.withdrawn
 	c.restored += o.restored
 	c.loaded += o.loaded
+	c.skips += o.skips
+	c.interruptedSkips += o.interruptedSkips
 	c.resets += o.resets
 	c.compared += o.compared
 }

@@ -84,6 +84,11 @@ type snapshots struct {
 	// number of this node's heartbeats read since the last one from another synced node
 	heartbeatsAlone int
 	writer          *snapshotWriter
+
+	// skipAttempts is how many more times this node may look ahead for a newer snapshot. It is 0
+	// unless the state is from an earlier run.
+	skipAttempts int
+	skip         *skip // the current attempt, or nil
 }
 
 // attempt describes a snapshot that has begun but not ended.

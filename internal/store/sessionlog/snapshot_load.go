@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -19,13 +20,15 @@ import (
 const firstWindow = 32
 
 // Seek tells the Core where queue q ends, so that it can search for the latest snapshot. Call
-// it before reading starts and after Rebuild. It may change Next. Without Seek, a node with an
-// empty state reads the whole log.
+// it once the bookmark has been verified, and after Rebuild. It may change Next. Without Seek, a
+// node reads every record after its offset.
 func (c *Core) Seek(q int, end int64) error {
 	qu := &c.queues[q]
 	return qu.update(func() error {
 		s := &qu.snapshots
 		switch {
+		case s.skipAttempts > 0 && s.status == synced && qu.bookmark != nil && !qu.atEnd:
+			qu.beginSkipLocked(end)
 		case s.status != unread:
 		case end <= s.first:
 		// read from the start, because a snapshot could skip an in-flight record; see
@@ -33,16 +36,16 @@ func (c *Core) Seek(q int, end int64) error {
 		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)):
 		default:
 			s.status, s.limit = seeking, end
-			qu.widenSearch(firstWindow)
+			qu.next, qu.bookmark = s.widenSearch(firstWindow), nil
 		}
 		return nil
 	})
 }
 
-func (qu *queue) widenSearch(window int64) {
-	s := &qu.snapshots
+// widenSearch restarts the search with the given window, and returns the window's first offset.
+func (s *snapshots) widenSearch(window int64) int64 {
 	s.window, s.found, s.conclusive = window, none, false
-	qu.next, qu.bookmark = max(s.first, s.limit-window), nil
+	return max(s.first, s.limit-window)
 }
 
 // readFromStartLocked starts to build the state from scratch, beginning with the first record in
@@ -64,12 +67,26 @@ func (qu *queue) readFromStartLocked() {
 // seekLocked implements Read while the node is seeking. readMu must be held.
 func (qu *queue) seekLocked(entries []Entry, next int64) {
 	s := &qu.snapshots
+	var done bool
+	qu.next, done = s.search(entries, next, qu.opts.Now())
+	switch {
+	case !done:
+	case s.found >= s.first && s.found < qu.next:
+		qu.beginLoading(s.found, qu.next)
+	default:
+		qu.readFromStartLocked()
+	}
+}
+
+// search looks for the latest snapshot in a batch that ends before the offset next. It returns the
+// offset at which to continue reading, and whether s.found is final.
+func (s *snapshots) search(entries []Entry, next int64, now time.Time) (continueAt int64, done bool) {
 	for i := range entries {
 		var r record
 		switch err := r.parse(entries[i].Data); {
 		case err != nil:
 		case r.kind == kindHeartbeat:
-			a, _ := s.noteHeartbeat(&r, false, qu.opts.Now())
+			a, _ := s.noteHeartbeat(&r, false, now)
 			s.conclusive = s.conclusive || a.synced || !a.supported
 			if a.synced {
 				s.found = max(s.found, a.latest)
@@ -78,16 +95,10 @@ func (qu *queue) seekLocked(entries []Entry, next int64) {
 			s.found = max(s.found, r.base)
 		}
 	}
-	qu.next = max(qu.next, next)
-	switch {
-	case qu.next < s.limit:
-	case !s.conclusive && s.limit-s.window > s.first:
-		qu.widenSearch(8 * s.window)
-	case s.found >= s.first && s.found < qu.next:
-		qu.beginLoading(s.found, qu.next)
-	default:
-		qu.readFromStartLocked()
+	if next >= s.limit && !s.conclusive && s.limit-s.window > s.first {
+		return s.widenSearch(8 * s.window), false
 	}
+	return next, next >= s.limit
 }
 
 // beginLoading starts to build the state from scratch by loading a snapshot. begin is the offset of

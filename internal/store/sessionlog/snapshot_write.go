@@ -103,11 +103,16 @@ func (qu *queue) isSnapshotDueLocked() bool {
 	return s.requested || s.records > qu.maxRecordsLocked() || qu.writer.isTrimmedSoon(qu.number, oldest)
 }
 
-// maxRecordsLocked returns how many records may follow the latest snapshot. The limit is two fifths
-// of the number of keys in the snapshot. Replaying a record costs 2.5 times as much as loading a
-// key, so a startup takes at most twice as long as loading the snapshot.
+// maxRecordsLocked returns how many records may follow the latest snapshot. With this limit, a
+// startup takes at most twice as long as loading the snapshot.
 func (qu *queue) maxRecordsLocked() int64 {
-	return max(qu.opts.Snapshots.MinRecords, max(qu.snapshots.latest.keys, qu.sessions)*2/5)
+	return max(qu.opts.Snapshots.MinRecords, qu.loadCostLocked())
+}
+
+// loadCostLocked returns the number of records that take as long to replay as a snapshot of the
+// state takes to load. Replaying a record costs 2.5 times as much as loading a key.
+func (qu *queue) loadCostLocked() int64 {
+	return max(qu.snapshots.latest.keys, qu.sessions) * 2 / 5
 }
 
 // snapshotWriter produces the records of one snapshot. Each record is appended only after the

@@ -8,7 +8,7 @@ import (
 
 // Key prefixes of a view. Numbers are big endian so that they sort correctly. Names are
 // length-prefixed so that no name is a prefix of another. Other letters belong to the owner of the
-// view: store/local uses 0 c f i m n o v x y, and store/sessionlog uses a b c d h l p t u v.
+// view: store/local uses 0 c f i m n o v x y, and store/sessionlog uses a b c d f h l p t u v.
 //
 //	"s" client part   a session; part is 0 head, 1 progress, 2 subscription,
 //	                  3 received packet ID, 4 outgoing QoS 2 message, 5 Sent2 of a queue,

@@ -147,7 +147,10 @@ func (l *sessionLog) warnUnwritable(q *cluster.Queue, err error) {
 	}
 }
 
-var _ sessionlog.Log = (*sessionLog)(nil)
+var (
+	_ sessionlog.Log          = (*sessionLog)(nil)
+	_ systemlog.LookAheadView = (*sessionLog)(nil)
+)
 
 // runTimers performs the periodic work of the session log until the store closes.
 func (l *sessionLog) runTimers() {

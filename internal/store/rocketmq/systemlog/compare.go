@@ -20,6 +20,11 @@ type bookmark struct {
 // It runs when reading starts and after every reconnect. A truncated queue is read again from its
 // beginning.
 func (r *Reader) compare(ctx context.Context) error {
+	if v, ok := r.log.view.(LookAheadView); ok {
+		if err := v.CancelLookAhead(r.q.Number); err != nil {
+			return &viewError{err}
+		}
+	}
 	known := r.loadCheckpoint()
 	r.jump()
 	compareSegment := r.compareCheckpoint

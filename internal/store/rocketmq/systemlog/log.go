@@ -91,6 +91,14 @@ type View interface {
 	Rebuild(q int, from int64, gap bool) error
 }
 
+// LookAheadView is a View that may send the reader ahead of the records that it has applied.
+type LookAheadView interface {
+	View
+	// CancelLookAhead is called before the bookmark of queue q is verified. Until the next Seek,
+	// Next must then describe the last record that was applied.
+	CancelLookAhead(q int) error
+}
+
 // New returns a Log that consists of the given queues. Its Writers are ready to use, and Read
 // starts its Readers.
 func New(o Options, names []cluster.QueueName) *Log {
