@@ -104,7 +104,7 @@ func (s *retainedSync) incoming(p *mqtt.Publish, name string) (deliver bool) {
 	if in.Resent {
 		rec, _ := s.findRetained(name) // after an error, the message counts as news
 		here = s.describe(rec)
-	} else if s.mirror.NeedsValue(in) { // this lookup needs no request to RocketMQ
+	} else if s.mirror.NeedsValue(in) {
 		if recs, _, _ := s.store.FindRetained(name, ""); len(recs) > 0 {
 			here = s.describe(&recs[0])
 		}

@@ -20,5 +20,10 @@ func (n *Node) Admin() *admin.Admin        { return n.console.admin }
 func (n *Node) Server() *server.Server     { return n.server }
 func (n *Node) Sessions() *session.Manager { return n.sessions }
 
+// Metric returns the current value of a metric.
+func (n *Node) Metric(name string, labels ...string) int64 {
+	return n.snapshot().Value(name, labels...)
+}
+
 // ReloadsKeyPairs reports whether the node replaces a certificate only together with its key.
 func (n *Node) ReloadsKeyPairs() bool { return len(n.auth.identities) > 0 || n.console.identity != nil }

@@ -77,9 +77,11 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	if r := n.rocketmq; r != nil {
 		s.OfflineSessions = r.SessionLog().Tally().Offline() // other nodes have clients too
+		sessionLag, retainedLag := r.SystemLogLags()
 		s.RocketMQ = &metrics.RocketMQ{
 			Store: r.Stats(), Sessions: r.SessionLogStats(), Retained: r.RetainedStats(), Client: n.client.Stats(),
 			Discarded: n.router.Unmatched(), IndexBytes: r.IndexBytes(), Unavailable: r.Accepting() != nil,
+			SessionLag: int64(sessionLag.Seconds()), RetainedLag: int64(retainedLag.Seconds()),
 		}
 	}
 	return s.Snapshot()

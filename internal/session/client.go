@@ -88,6 +88,7 @@ func (c *Client) stoppedLocked() {
 	}
 	c.out.freezeLocked()
 	c.backlog.dropQueryLocked()
+	c.retained.cancelWaitsLocked()
 	c.in.wake()
 }
 

@@ -20,9 +20,7 @@ func (c *Consumer) FindRetained(filter, after string) (recs []store.Record, next
 	if !c.m.opts.Capabilities.Retain {
 		return nil, "", nil
 	}
-	if c.m.opts.Store.MayHaveRetained() {
-		recs, next, err = c.m.opts.Store.FindRetained(filter, after, nil, min(cursor.PageBytes, c.Share()))
-	}
+	recs, next, err = c.m.opts.Store.FindRetained(filter, after, nil, min(cursor.PageBytes, c.Share()))
 	if after == "" {
 		recs = append(recs, c.findStatus(filter)...)
 	}

@@ -97,7 +97,8 @@ func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.C
 		return waiting.Authorization, c.authz.remote.reads.err
 	case c.m.payloads.isWaiting(&c.link):
 		return waiting.Memory, nil
-	case out.qos2.awaitsStoreLocked() || (p != nil && p.IsBlocked()):
+	case out.qos2.awaitsStoreLocked() || (p != nil && p.IsBlocked()),
+		slices.ContainsFunc(out.retained.replays, (*replay).isWaitingLocked):
 		return waiting.Store, nil
 	}
 	return waiting.CatchUp, nil

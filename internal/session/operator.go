@@ -96,8 +96,11 @@ func (m *Manager) PublishAt(msg *store.Message) (store.Position, *mqtt.Error) {
 	case msg.Retain && !m.opts.Capabilities.Retain:
 		return noPosition, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
-	_ = m.applyRetainQuota(msg) // the caller learns of a failure from msg.Retain
 	delay := m.isDelayed(msg.Topic)
+	if msg.Retain && !delay {
+		store.PaceRetained(m.opts.Store, msg.Topic)
+	}
+	_ = m.applyRetainQuota(msg) // the caller learns of a failure from msg.Retain
 	at, err := m.appendAt(msg, delay)
 	if err != nil {
 		return noPosition, storeFault(err)

@@ -48,6 +48,11 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if in.env.opts.Policy.exceedsPayload(p.Payload) {
 		return in.dropLargePayload(p, name)
 	}
+	if p.Retain && !in.env.isDelayed(full) {
+		if err := in.paceRetained(name); err != nil {
+			return err
+		}
+	}
 	return in.authorize(p, name, full)
 }
 

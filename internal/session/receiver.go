@@ -6,7 +6,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -27,7 +26,7 @@ type receiver struct {
 	// Only the reader goroutine uses these fields.
 	lastTopic string      // the last topic that passed checkTopic
 	batch     *inputBatch // nil between batches
-	bucket    rare[limit.Bucket]
+	bucket    rare[publishBucket]
 }
 
 // incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
@@ -156,6 +157,8 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):
 		return say(mqtt.TopicNameInvalid, "the store cannot create a queue for the topic", "")
+	case errors.Is(err, store.ErrBehind):
+		return say(mqtt.UnspecifiedError, "this node is behind a system log", health.SystemLogLagging.Hint)
 	case errors.Is(err, store.ErrUnavailable): // the store logs its own advice
 		return say(mqtt.UnspecifiedError, storeUnavailable, "")
 	case errors.Is(err, store.ErrClosed): // PUBACK has no reason code for a shutdown

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -161,7 +162,7 @@ func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record)
 // the client's task.
 func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	rd.pruneSentEarlyLocked()
-	rd.replays = slices.DeleteFunc(rd.replays, func(r *replay) bool { return r.sub.Ended || (r.sub == s && !r.begun) })
+	rd.removeReplaysLocked(func(r *replay) bool { return r.sub.Ended || (r.sub == s && !r.begun) })
 	rd.lastReplay++
 	r := &replay{sub: s, number: rd.lastReplay}
 	rd.replays = append(rd.replays, r)
@@ -201,7 +202,13 @@ func (rd *retainedDelivery) replayAll() bool {
 			return false
 		}
 		readAt := rd.env.opts.Store.Next(0)
-		recs, next, err := rd.env.opts.Store.FindRetained(r.sub.Filter, r.after, r.end, bytes)
+		recs, next, err := rd.findPage(r, bytes)
+		if errors.Is(err, store.ErrPending) {
+			rd.mu.Lock()
+			r.wait = nil
+			rd.mu.Unlock()
+			continue
+		}
 		if err == nil {
 			err = rd.addPublishers(r.sub, recs)
 		}
@@ -238,6 +245,11 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 			// SUBSCRIBE is still being handled, and its handler schedules the task when it is done
 			return nil, false
 		}
+		rd.beginWaitsLocked()
+		if r.isWaitingLocked() {
+			return nil, false
+		}
+		r.sub.sawView = true
 		if !rd.sendPageLocked(r) {
 			rd.out.awaitRoomLocked()
 			return nil, false
@@ -270,7 +282,7 @@ func (rd *retainedDelivery) sendPageLocked(r *replay) bool {
 
 // forgetReplayLocked removes r from the pending replays.
 func (rd *retainedDelivery) forgetReplayLocked(r *replay) {
-	rd.replays = slices.DeleteFunc(rd.replays, func(o *replay) bool { return o == r })
+	rd.removeReplaysLocked(func(o *replay) bool { return o == r })
 	if len(rd.replays) == 0 {
 		rd.replays, rd.overtaken = nil, nil
 	}

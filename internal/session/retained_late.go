@@ -35,14 +35,24 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 		return
 	}
 	var begun []*subscription
+	outdated := rd.lastReplay // the last replay that may have an older message for this topic
 	for _, is := range rd.out.subs.indexLocked(rd.id).match(nil, rec.Topic) {
-		if s := rd.out.subs.find(is.Filter); s != nil && &s.Subscription == is && s.missesRetainedLocked(rec.Position) {
+		s := rd.out.subs.find(is.Filter)
+		if s == nil || &s.Subscription != is || !s.missesRetainedLocked(rec.Position) {
+			continue
+		}
+		if r := rd.coverLateLocked(s, rec.Topic); r != nil {
+			outdated = min(outdated, r.number-1)
+		} else {
 			begun = append(begun, s)
 		}
 	}
 	if len(begun) == 0 {
 		return
 	}
+	rd.removeReplaysLocked(func(r *replay) bool {
+		return r.late && len(r.recs) > 0 && r.recs[0].Topic == rec.Topic && slices.Contains(begun, r.sub)
+	})
 	if len(rd.replays) >= maxLateRetained {
 		rd.drop(rec, drop.Full)
 		return
@@ -50,8 +60,8 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	if rd.overtaken == nil {
 		rd.overtaken = map[string]uint64{}
 	}
-	if len(rd.replays) > 0 { // the pending replays have an older message for this topic
-		rd.overtaken[rec.Topic] = rd.lastReplay
+	if len(rd.replays) > 0 {
+		rd.overtaken[rec.Topic] = max(rd.overtaken[rec.Topic], outdated)
 	}
 	for _, s := range begun {
 		before := slices.ContainsFunc(rd.replays, func(r *replay) bool { return r.sub == s && !r.late })

@@ -371,6 +371,9 @@ func (c *Client) unrouteOne(s *subscription) {
 	}
 	c.subs.remove(s)
 	s.Ended = true
+	if len(c.retained.replays) > 0 { // its replay may be waiting for the store, ahead of other work
+		c.schedule()
+	}
 	c.mu.Unlock()
 	if s.share != "" {
 		c.member.leaveGroup(s)

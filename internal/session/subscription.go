@@ -14,6 +14,7 @@ type subscription struct {
 	retainHandling byte
 	replaces       bool // an existing subscription with this filter took over these options
 	replay         bool // store.Subscription.Replay; link.mu guards it
+	sawView        bool // a replay has waited for the view; see retained_wait.go
 	// the requested start time in Unix milliseconds, or nil; see history.go
 	history *int64
 	// liveFrom holds the positions from which messages are certain to arrive through live delivery.
@@ -119,6 +120,8 @@ type replay struct {
 	recs     []store.Record
 	// the end of the embedded log just before recs was read; used for records without an offset
 	readAt int64
+	// see retained_wait.go; only the client's task changes it, with link.mu held
+	wait store.RetainedWait
 }
 
 // Values of Retain Handling.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -15,6 +16,12 @@ const (
 	// that another node waits for a session's handoff.
 	flushTime = 400 * time.Millisecond
 )
+
+// publishBucket is the state of a client's rate limit.
+type publishBucket struct {
+	limit.Bucket
+	reported bool // whether exceeding it has been logged
+}
 
 // throttle waits until the rate limit allows a message of the given size. Only the reader goroutine
 // calls it.
@@ -28,7 +35,9 @@ func (in *receiver) throttle(size int) error {
 		return err
 	}
 	in.env.stats.Throttled.Add(1)
-	if in.throttledUntil.Swap(in.bucket.edit().Due().Add(throttleStep).UnixNano()) == 0 {
+	in.throttledUntil.Store(in.bucket.edit().Due().Add(throttleStep).UnixNano())
+	if b := in.bucket.edit(); !b.reported {
+		b.reported = true
 		in.report(msgThrottled, &mqtt.Error{
 			Reason: "the client exceeded the publish rate limit", LogFields: []any{"hint", "see maxPublishRate and maxPublishBytes"},
 		})
@@ -44,7 +53,26 @@ func (in *receiver) throttle(size int) error {
 	return nil
 }
 
-// isThrottled reports whether packets may be waiting for the rate limit.
+// paceRetained throttles a client that publishes a retained message while the store's view is
+// behind. Only the reader goroutine calls it.
+func (in *receiver) paceRetained(topic string) error {
+	view, lags := in.env.opts.Store.(store.RetainedView)
+	if !lags || in.phase() != phaseLive || !view.MustPaceRetained(topic) {
+		return nil
+	}
+	if err := in.flush(); err != nil {
+		return err
+	}
+
+	in.conn.ReadAhead()
+	view.PaceRetained(topic, func() bool {
+		in.throttledUntil.Store(in.env.opts.Now().Add(flushTime).UnixNano())
+		return in.phase() == phaseLive
+	})
+	return nil
+}
+
+// isThrottled reports whether packets may be waiting for the rate limit or for paceRetained.
 func (in *receiver) isThrottled() bool {
 	return in.env.opts.Now().UnixNano() <= in.throttledUntil.Load()
 }

@@ -36,11 +36,14 @@ var (
 	// ErrUnavailable means that the server needed for the operation is not responding. The caller
 	// should retry later.
 	ErrUnavailable = errors.New("store: unavailable")
+	// ErrBehind accompanies ErrUnavailable if the cause is this node's own lag, and not a server.
+	ErrBehind = errors.New("this node has not caught up")
 	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
 	// create one.
 	ErrTopic = errors.New("store: topic refused")
 
-	// ErrPending means that Read is waiting for the topic index. See Query.Ready.
+	// ErrPending means that Read is waiting for the topic index. See Query.Ready, and also
+	// RetainedWait.Find.
 	ErrPending = errors.New("store: backlog not indexed yet")
 
 	// ErrPrincipal means that the session was created by a different authenticated identity.
@@ -261,6 +264,8 @@ type Retained interface {
 	// FindRetained first waits until the store has applied every message below the given positions.
 	// The records have Retain set, and have the same positions as when they were passed to the
 	// sink. They may lack their Publisher, which most subscriptions do not need.
+	//
+	// A store that cannot get the current values returns ErrUnavailable. See also RetainedView.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
 	// AddPublishers sets the Publisher of records that FindRetained has returned. It may omit the
 	// publisher of a message that has been replaced since.

@@ -135,6 +135,11 @@ func (b *broker) breakRocketMQ(s step) {
 	case !b.clustered:
 		b.w.skip("the broker is standalone")
 		return
+	case s.has("lag"):
+		slowDown := func(delay time.Duration) { b.rocketmq.cluster.SlowDownReaders("MQTT_SYS_RETAINED", delay) }
+		slowDown(4 * time.Second)
+		b.repairs = append(b.repairs, b.w.record(&b.faults, &b.slowViews), func() { slowDown(0) })
+		return
 	case s.has("reads"):
 		for _, target := range b.rocketmq.cluster.Brokers {
 			b.repairs = append(b.repairs, target.RefusePulls())

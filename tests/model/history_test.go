@@ -54,6 +54,7 @@ type site struct {
 	fills       spans // another program had filled its disk
 	quotas      spans // the fills that were quotas
 	shortages   spans // its nodes were close to memoryLimit
+	slowViews   spans // its nodes read the retained message log slowly
 	crashes     spans // a node was found to have lost power
 	starts      spans // a node became ready
 	migrations  spans

@@ -65,6 +65,8 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 		"RocketMQUnavailable", "RocketMQNameServersDown", "RocketMQDiskFull",
 		"RocketMQBrokerUnavailable", "RocketMQBrokerUnreachable", "RocketMQBrokerFailed":
 		return local.clustered && local.outages.overlaps(now)
+	case "SystemLogLagging":
+		return local.slowViews.overlaps(now)
 	case "RocketMQLessDurable":
 		return local.clustered && local.faults.overlaps(now)
 	}

@@ -40,6 +40,7 @@ import (
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq [reads]                make RocketMQ unreachable, or only its messages unreadable
+//	break-rocketmq lag                    make the views of the retained messages fall behind
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node

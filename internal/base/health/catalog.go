@@ -161,6 +161,13 @@ var (
 		Name: "SlowDisk",
 		Hint: "check the kernel log for I/O errors, stop other heavy users of the disk, or move dataDir to a faster disk",
 	})
+	// SystemLogLagging is not in the group RocketMQ, whose problems are listed as the causes of an
+	// outage.
+	SystemLogLagging = Disk.declare(Kind{
+		Name: "SystemLogLagging",
+		Hint: "give this node more CPU or a faster dataDir, or reduce the cluster's rate of retained publishes, " +
+			"reconnects and QoS 2 messages; more nodes do not help, because each reads the whole log",
+	})
 	DataDamaged = Damage.declare(Kind{Name: "DataDamaged"})
 )
 

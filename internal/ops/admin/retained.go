@@ -135,6 +135,7 @@ func (a *Admin) clearRetained(filter string, expect int) (cleared int, err error
 	}
 	var done clearing
 	err = a.eachRetained(filter, func(page []store.Record) error {
+		store.PaceRetained(a.opts.Store, page[0].Topic)
 		a.clearAll(page, &done)
 		if done.err != nil {
 			return storeError(fmt.Errorf("cleared only %d of %d messages: %w", done.cleared, n, done.err))

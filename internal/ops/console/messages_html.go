@@ -54,6 +54,8 @@ func (p *messagesPage) retainedHeading(isOperator bool, action string) node {
 
 func (p *messagesPage) retainedList() node {
 	switch r := &p.Retained; {
+	case p.RetainedError != "":
+		return empty("The retained messages cannot be read: ", p.RetainedError)
 	case len(r.Messages) > 0:
 		return group(el("div.scroll", messageTable(r.Messages)),
 			when(r.Next != "", el("p.pages", el("a", href(p.Link("after", r.Next)+"#retained"), "More retained messages"))))

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -25,6 +26,8 @@ type messagesPage struct {
 	admin.Watched
 	Retained admin.RetainedPage
 	Coverage admin.Coverage
+	// Why the retained messages are unknown. The rest of the page helps to diagnose that.
+	RetainedError string
 
 	query url.Values
 }
@@ -40,7 +43,9 @@ func (c *Console) loadMessages(r *http.Request, filter string) (p messagesPage, 
 	before := q.Get("before")
 	p = messagesPage{Filter: filter, Live: before == "", query: q}
 	retained, err := c.Admin.Retained(filter, q.Get("after"), pageRows)
-	if err != nil {
+	if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.Unavailable {
+		retained, p.RetainedError = new(admin.RetainedPage), e.Detail
+	} else if err != nil {
 		return p, err
 	}
 	if p.Live {

@@ -14,6 +14,8 @@ func (p *topicPage) render(isOperator bool) content {
 	retained := empty(either(p.IsSystem(), "The node keeps its $SYS values in memory. They cannot be cleared.", "No retained message."))
 	if len(p.Retained.Messages) > 0 {
 		retained = messageTable(p.Retained.Messages)
+	} else if p.RetainedError != "" {
+		retained = p.retainedList()
 	}
 	return content{title: p.Filter, menu: "/topics", charts: true, body: group(
 		p.heading(),
@@ -46,7 +48,19 @@ func (p *topicPage) facts() node {
 		fact("Last message", last, ", QoS ", t.Last.QoS),
 		fact("Rate over the last "+rateWindow(&p.Coverage), rate(t.Rate), "/s, ", size(t.ByteRate), "/s"),
 		fact("Messages counted by this node", when(p.Coverage.Evicted != 0, "at least "), count(t.Messages)),
-		fact("Retained message", either(len(p.Retained.Messages) > 0, "yes", either(p.IsSystem(), "kept in memory", "no"))))
+		fact("Retained message", p.describeRetained()))
+}
+
+func (p *topicPage) describeRetained() string {
+	switch {
+	case len(p.Retained.Messages) > 0:
+		return "yes"
+	case p.IsSystem():
+		return "kept in memory"
+	case p.RetainedError != "":
+		return "unknown"
+	}
+	return "no"
 }
 
 // selection shows the selected message next to its properties and what has changed.

@@ -85,7 +85,7 @@ func TestSeriesAreFixed(t *testing.T) {
 		return n
 	}
 	if empty, full := count(Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}, Events: &events.Stats{}}),
-		count(busy); empty != full || empty > 192 {
+		count(busy); empty != full || empty > 195 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }

@@ -168,11 +168,22 @@ func rocketmqRetained() []family {
 		rocketmqCounter("retained_unread_total", func(r *RocketMQ) int64 { return r.Store.RetainedUnread.Load() },
 			"Number of times a new subscription may have missed the latest retained messages because a broker did not respond, "+
 				"counted per MQTT_SYS_RETAINED queue."),
+		rocketmqCounter("retained_waits_total", func(r *RocketMQ) int64 { return r.Store.RetainedPaced.Load() },
+			"Number of retained publishes that waited because this node was behind the retained message log. "+
+				"If this keeps growing, give the node more CPU, or publish fewer messages with RETAIN."),
 	}
 }
 
 func rocketmqCluster() []family {
 	return []family{
+		labeled(gauge, "rocketmq_system_log_lag_seconds", "log", func(s *Sources, p put) {
+			if r := s.RocketMQ; r != nil {
+				p(r.SessionLag, "sessions")
+				p(r.RetainedLag, "retained")
+			}
+		}, "Whole seconds for which this node has known of a record that it has not applied, by system log (sessions or retained). "+
+			"CONNECTs wait for the first, and the retained messages of new subscriptions for the second. "+
+			"A broker's outage does not count. If this stays above 0, give the node more CPU or a faster dataDir."),
 		rocketmqCounter("route_errors_total", func(r *RocketMQ) int64 { return r.Store.RouteErrors.Load() },
 			"Number of name server requests that got no response. While this grows, new topics and brokers are not discovered. "+
 				"Check NAMESRV_ADDR and the name servers."),

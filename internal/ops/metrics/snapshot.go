@@ -53,6 +53,8 @@ type RocketMQ struct {
 	Retained *retained.Stats // nil if retained messages are disabled
 	Client   remoting.Stats
 
+	SessionLag, RetainedLag int64 // of the system logs, in seconds
+
 	Discarded   int64 // messages without a subscriber on this node
 	IndexBytes  int64
 	Unavailable bool // RocketMQ is not accepting publishes

@@ -9,6 +9,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
+// Next returns the next offset to read from queue q, and the bookmark that was passed to the last
+// Read.
+func (v *View) Next(q int) (next int64, bookmark []byte) {
+	v.readMu[q].Lock()
+	defer v.readMu[q].Unlock()
+	return v.queues[q].next, v.queues[q].bookmark
+}
+
 // Read applies the records of queue q. The entries must be in order and start at the offset that
 // Next returns. next is the offset that follows them, and bookmark is opaque data that Next returns
 // to the reader. An error means that the view has failed: the entries were not applied, and no

@@ -48,7 +48,6 @@ func (v *View) write(q int, f func(t *txn) error) error {
 	v.stats.Messages.Add(t.qu.count - prev.count)
 	v.stats.Bytes.Add(t.qu.bytes - prev.bytes)
 	*prev = t.qu
-	v.publishProgress(q, t.qu.next)
 	return v.keeper.Failed()
 }
 

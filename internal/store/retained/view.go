@@ -66,11 +66,6 @@ type View struct {
 
 	watchMu sync.Mutex
 	watched map[store.Queue]int64 // see Watch
-
-	mu   sync.Mutex
-	next []int64 // by queue, the committed value of queue.next
-	// closed when an offset in next advances; nil if there are no waiters
-	advanced chan struct{}
 }
 
 // Stats holds the counters of a View. Messages and Bytes are gauges, and include expired messages
@@ -99,7 +94,7 @@ func Open(o Options) (*View, error) {
 	}
 	v := &View{
 		opts: o, readMu: make([]sync.Mutex, o.Queues), queues: make([]queue, o.Queues),
-		next: make([]int64, o.Queues), watched: map[store.Queue]int64{},
+		watched: map[store.Queue]int64{},
 	}
 	v.keeper.OnFailure = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
@@ -123,7 +118,7 @@ func (v *View) load(db *pebble.DB) error {
 	v.stats.Bytes.Store(0)
 	for q := range v.queues {
 		qu := &v.queues[q]
-		*qu, v.next[q] = queue{}, 0
+		*qu = queue{}
 		value, err := kv.Get(v.db, queueKey(q))
 		if err != nil || value == nil {
 			if err != nil {
@@ -134,7 +129,6 @@ func (v *View) load(db *pebble.DB) error {
 		if err := qu.decode(value); err != nil {
 			return err
 		}
-		v.next[q] = qu.next
 		value, err = kv.Get(v.db, historyKey(q))
 		if err != nil {
 			return err

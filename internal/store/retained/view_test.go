@@ -399,16 +399,12 @@ func TestLate(t *testing.T) {
 	}
 }
 
-// Get finds a message by its position for as long as it is retained, and Wait returns once the
-// offset has been read.
-func TestGetAndWait(t *testing.T) {
+// Get finds a message by its position for as long as it is retained.
+func TestGet(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{})
-	waited := make(chan error, 1)
-	go func() { waited <- v.Wait(t.Context(), 0, 2) }()
 	w.append(w.rec("a", "1", 1, 5), w.rec("b", "2", 1, 6))
 	w.read(v)
-	check(t, <-waited)
 	rec, found, err := v.Get(store.Position{Queue: 1, Offset: 5})
 	if err != nil || !found || string(rec.Payload) != "1" || !rec.Retain {
 		t.Errorf("%+v, %v, %v", rec, found, err)

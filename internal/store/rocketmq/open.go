@@ -54,6 +54,7 @@ func Open(o Options) (*Store, error) {
 	s.retirer.Start(retire.Views{SystemLogs: s.systemLogs, Sessions: s.SessionLog(), Retained: s.Messages})
 	o.Problems.AddSource(health.RocketMQ, s.outages)
 	o.Problems.AddSource(health.RocketMQ, s.retirer.Problems)
+	o.Problems.AddSource(health.Disk, s.lagProblems)
 	s.cluster.WarnAboutProxy()
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)

@@ -1,34 +1,178 @@
 package retain
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// AwaitRetained waits until the view has every record that was stored before the call. Unlike
-// FindRetained, it fails if a broker does not respond.
+const (
+	// lookupTimeout is how long FindRetained waits for the view. Its callers block a request or a
+	// bridge. It exceeds cluster.QueryTimeout, so that a silent broker is reported as such.
+	lookupTimeout = 8 * time.Second
+	// barrierTimeout is how long AwaitRetained waits. Nobody is blocked, but its callers pile up.
+	barrierTimeout = time.Minute
+)
+
+var errBehind = fmt.Errorf("%w: %w with the retained message log", store.ErrUnavailable, store.ErrBehind)
+
+// waiter implements store.RetainedWait. It takes part in one round of each queue that it needs.
+type waiter struct {
+	l      *Messages
+	filter string
+	// A subscription cannot be given an error, so it goes on without an unreadable queue.
+	isSubscription bool
+	ready          func()
+	rounds         []*round
+	left           atomic.Int32 // rounds that have not ended
+}
+
+// BeginRetainedWait implements store.RetainedView.
+func (l *Messages) BeginRetainedWait(filter string, ready func()) store.RetainedWait {
+	w := &waiter{l: l, filter: filter, isSubscription: true, ready: ready}
+	w.begin()
+	return w
+}
+
+// queuesOf returns the queues that may hold topics matching filter.
+func (l *Messages) queuesOf(filter string) []*queue {
+	if strings.ContainsAny(filter, "+#") {
+		return l.queues
+	}
+	n := l.view.QueueOf(filter)
+	return l.queues[n : n+1]
+}
+
+func (w *waiter) begin() {
+	queues := w.l.queuesOf(w.filter)
+	w.left.Store(int32(len(queues)))
+	for _, q := range queues {
+		w.rounds = append(w.rounds, w.l.join(q, w))
+	}
+}
+
+// pass is called when one of the rounds has ended.
+func (w *waiter) pass(r *round) {
+	if w.isSubscription && errors.Is(r.err, store.ErrUnavailable) {
+		w.l.opts.Stats.RetainedUnread.Add(1)
+		if !r.q.Reader.IsFailing() { // The Reader logs its own failure.
+			name := r.q.Current().Name
+			w.l.log.Warn("broker is not responding; a new subscription may get stale retained messages",
+				"topic", name.Topic, "broker", name.Broker, "queue", name.ID, "err", r.err)
+		}
+	}
+	if w.left.Add(-1) == 0 {
+		w.ready()
+	}
+}
+
+// IsOver implements store.RetainedWait.
+func (w *waiter) IsOver() bool { return w.left.Load() == 0 }
+
+// Covers implements store.RetainedWait.
+func (w *waiter) Covers(topic string) bool {
+	n := w.l.view.QueueOf(topic)
+	return slices.ContainsFunc(w.rounds, func(r *round) bool { return r.q.Number == n && !r.reached.Load() && r.ctx.Err() == nil })
+}
+
+// Cancel implements store.RetainedWait.
+func (w *waiter) Cancel() {
+	for _, r := range w.rounds {
+		r.leave(w)
+	}
+}
+
+// Find implements store.RetainedWait.
+func (w *waiter) Find(after string, maxBytes int) (recs []store.Record, next string, err error) {
+	var current []*queue
+	for _, r := range w.rounds {
+		if r.err == nil {
+			current = append(current, r.q)
+		} else if !w.isSubscription || !errors.Is(r.err, store.ErrUnavailable) {
+			return nil, "", r.err
+		}
+	}
+	return w.l.findPage(current, w.filter, after, maxBytes)
+}
+
+// findPage reads from the view. It returns store.ErrPending if one of the queues is being read
+// again, because the view may then hold values that have been deleted.
+func (l *Messages) findPage(queues []*queue, filter, after string, maxBytes int) (recs []store.Record, next string, err error) {
+	isCatchingUp := func(q *queue) bool { return q.Reader.CatchUpErr() != nil }
+	if slices.ContainsFunc(queues, isCatchingUp) {
+		return nil, "", store.ErrPending
+	}
+	recs, next, err = l.view.Find(filter, after, maxBytes)
+	if slices.ContainsFunc(queues, isCatchingUp) {
+		return nil, "", store.ErrPending
+	}
+	return recs, next, err
+}
+
+// FindRetained returns the retained messages that match filter; see store.Store. The result
+// includes every message that any node acknowledged before the call for the first page. It fails if
+// a broker cannot be read, or if the view does not catch up within lookupTimeout.
+func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxBytes int) (recs []store.Record, next string, err error) {
+	if l == nil {
+		return nil, "", nil
+	}
+	err = store.ErrPending
+	if after != "" {
+		recs, next, err = l.findPage(l.queuesOf(filter), filter, after, maxBytes)
+	}
+
+	timeout := time.After(lookupTimeout)
+	for errors.Is(err, store.ErrPending) {
+		ready := make(chan struct{})
+		w := &waiter{l: l, filter: filter, ready: func() { close(ready) }}
+		w.begin()
+		select {
+		case <-ready:
+			recs, next, err = w.Find(after, maxBytes)
+		case <-timeout:
+			w.Cancel()
+			err = errBehind
+		}
+	}
+	return recs, next, err
+}
+
+// AwaitRetained waits until the view has every record that was stored before the call.
 func (l *Messages) AwaitRetained() error {
 	if l == nil {
 		return nil
 	}
-	ctx, cancel := l.cluster.QueryContext()
+	ctx, cancel := context.WithTimeout(l.ctx, barrierTimeout)
 	defer cancel()
+
 	errs := make([]error, len(l.queues))
 	var all sync.WaitGroup
 	for i, q := range l.queues {
-		errs[i] = store.ErrUnavailable
-		if q.Reader.IsReadable() {
-			all.Go(func() { errs[i] = l.awaitEnd(ctx, q) })
-		}
+		all.Go(func() { errs[i] = l.explain(q, q.AwaitView(ctx, nil)) })
 	}
 	all.Wait()
-	return errors.Join(errs...)
+
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return errBehind
+	}
+	return cmp.Or(errs...)
 }
 
-// awaitEnd waits until the view has reached the current end of q.
-func (l *Messages) awaitEnd(ctx context.Context, q *queue) error {
-	return q.AwaitEnd(ctx, func(ctx context.Context, end int64) error { return l.view.Wait(ctx, q.Number, end) })
+// explain converts the result of systemlog.Queue.AwaitView to an error of the store.
+func (l *Messages) explain(q *queue, err error) error {
+	switch {
+	case err == nil, errors.Is(err, store.ErrFailed):
+		return err
+	case l.ctx.Err() != nil:
+		return store.ErrClosed
+	}
+	return fmt.Errorf("%w: cannot read the retained message log on broker %s: %w", store.ErrUnavailable, q.Current().Name.Broker, err)
 }

@@ -2,7 +2,6 @@ package retain
 
 import (
 	"cmp"
-	"context"
 	"math/rand/v2"
 	"time"
 
@@ -119,7 +118,7 @@ func (l *Messages) setStarts(c *retained.Compaction) error {
 func (l *Messages) catchUp(queues []int) (current, behind []int) {
 	for _, q := range queues {
 		ctx, cancel := l.cluster.QueryContext()
-		err := l.queues[q].AwaitEnd(ctx, func(ctx context.Context, end int64) error { return l.view.Wait(ctx, q, end) })
+		err := l.queues[q].AwaitView(ctx, nil)
 		cancel()
 		if err == nil {
 			current = append(current, q)

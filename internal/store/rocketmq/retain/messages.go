@@ -5,8 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
-	"strings"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -88,6 +87,8 @@ type Stats struct {
 	// Times that a new subscription was served without reading a queue of the retained message log
 	// to its end.
 	RetainedUnread atomic.Int64
+	// Retained publishes that waited because the view was behind.
+	RetainedPaced atomic.Int64
 }
 
 // Open opens the view and catches up with the log. Queues on unresponsive brokers are read when the
@@ -182,59 +183,12 @@ func (l *Messages) runTimers() {
 	}
 }
 
-// FindRetained returns the retained messages that match filter; see store.Store. The result
-// includes every message that any node acknowledged before the call, except for those on
-// unresponsive brokers. A message that has not been acknowledged yet, but is stored before the
-// subscription's start position, is reported later through store.Events.RetainedLate.
-func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxBytes int) (recs []store.Record, next string, err error) {
-	if l == nil {
-		return nil, "", nil
-	}
-	if after == "" {
-		l.wait(filter)
-	}
-	return l.view.Find(filter, after, maxBytes)
-}
-
 // AddPublishers implements store.Retained.
 func (l *Messages) AddPublishers(recs []store.Record) error {
 	if l == nil {
 		return nil
 	}
 	return l.view.AddPublishers(recs)
-}
-
-// wait blocks until the view has caught up with the current end of every queue that may hold topics
-// matching filter.
-func (l *Messages) wait(filter string) {
-	ctx, cancel := l.cluster.QueryContext()
-	defer cancel()
-	if !strings.ContainsAny(filter, "+#") {
-		l.waitFor(ctx, l.queues[l.view.QueueOf(filter)])
-		return
-	}
-	var all sync.WaitGroup
-	for _, q := range l.queues {
-		all.Go(func() { l.waitFor(ctx, q) })
-	}
-	all.Wait()
-}
-
-func (l *Messages) waitFor(ctx context.Context, q *queue) {
-	if !q.Reader.IsReadable() {
-		l.opts.Stats.RetainedUnread.Add(1)
-		return
-	}
-	if err := q.pending.wait(ctx); err != nil {
-		// Messages that are still in flight are reported later through store.Events.RetainedLate.
-		return
-	}
-	if err := l.awaitEnd(ctx, q); err != nil && l.ctx.Err() == nil {
-		l.opts.Stats.RetainedUnread.Add(1)
-		name := q.Current().Name
-		l.log.Warn("broker is not responding; a new subscription may get stale retained messages",
-			"topic", name.Topic, "broker", name.Broker, "queue", name.ID, "err", err)
-	}
 }
 
 // RoomToRetain returns an error if m cannot be retained and must be appended without its Retain
@@ -252,10 +206,13 @@ func (l *Messages) RoomToRetain(m *store.Message) error {
 	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 	for _, q := range l.queues {
-		if q.Reader.IsReadable() {
-			if err := l.view.Wait(ctx, q.Number, q.Writer.Written()); err != nil {
-				break // Decide based on what has been read so far.
-			}
+		if q.AwaitKnown(ctx) == nil {
+			continue
+		}
+		// The unread records may make room, or show that m only replaces a value. Exceeding the
+		// limit is better than keeping that value. An outage can last, so it does not count.
+		if lag, _ := q.Backlog(); lag > 0 {
+			return nil
 		}
 	}
 	return l.view.CheckQuota(m)
@@ -266,7 +223,8 @@ func (l *Messages) MayHaveRetained() bool {
 	if l == nil {
 		return false
 	}
-	return l.view.Stats().Messages.Load() > 0 || l.published.Load()
+	// The count is read last, because the view may catch up in between.
+	return l.published.Load() || slices.ContainsFunc(l.queues, (*queue).IsBehind) || l.view.Stats().Messages.Load() > 0
 }
 
 // SetRetainedLate sets the callback for retained messages that arrive late; see store.Events. A nil

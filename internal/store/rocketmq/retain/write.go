@@ -18,6 +18,7 @@ import (
 type queue struct {
 	*systemlog.Queue
 	pending pendingSet // retained messages from this node whose records have not been written yet
+	rounds  rounds
 }
 
 // warnUnwritable logs that a broker does not accept records.
@@ -122,6 +123,8 @@ func (r *pendingRecord) record(at store.Position, due time.Duration, done func(e
 func (r *pendingRecord) recorded(err error, done func(error)) {
 	if err != nil {
 		r.l.opts.Stats.NotRetained.Add(1)
+	} else {
+		r.q.NoteWritten(1 + r.size/recordWeightBytes)
 	}
 	r.release()
 	done(err)

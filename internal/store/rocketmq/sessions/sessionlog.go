@@ -301,8 +301,8 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	// An unavailable queue refuses the CONNECT at once.
 	if l.Unavailable(q) == nil {
 		if !l.windows[q].enter(l.Lag(q), t.C) {
-			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to catch up; this node or RocketMQ is overloaded",
-				store.ErrUnavailable, timeout)
+			return nil, l.explainTimeout(c.Client, fmt.Errorf("%w: timed out after %v waiting for the session log to catch up",
+				store.ErrUnavailable, timeout))
 		}
 		defer func() { l.windows[q].leave(l.Lag(q)) }()
 	}
@@ -317,8 +317,9 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	case r = <-done:
 	case <-t.C:
 		if l.Abandon(c.Client) {
-			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q",
+			err := fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q",
 				store.ErrUnavailable, timeout, c.Client)
+			return nil, l.explainTimeout(c.Client, err)
 		}
 		r = <-done
 	}
@@ -340,6 +341,16 @@ func (l *sessionLog) EarlierWills(client string) ([]store.PendingWill, error) {
 		time.AfterFunc(store.MaxWillPoll, done)
 	}
 	return wills, err
+}
+
+// explainTimeout adds store.ErrBehind to err if this node's view of a client's queue lags.
+func (l *sessionLog) explainTimeout(client string, err error) error {
+	const minLag = time.Second // less explains no timeout
+	lag, _ := l.queues[sessionlog.QueueOf(client, len(l.queues))].Backlog()
+	if lag < minLag {
+		return err
+	}
+	return fmt.Errorf("%w: %w, and is %v behind", err, store.ErrBehind, lag.Round(time.Second))
 }
 
 // Gone implements store.Sessions.

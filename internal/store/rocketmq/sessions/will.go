@@ -186,8 +186,9 @@ func (w *willSend) takeTurn(mayBeSent bool) bool {
 	case !mayBeSent:
 		w.k.sessionLog.ReleaseWill(w.client, w.id, w.claim, willCompletion{w: w})
 	case w.k.producer.Elapsed() >= w.deadline:
-		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q",
-			store.ErrUnavailable, w.client))
+		err := fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q",
+			store.ErrUnavailable, w.client)
+		w.fail(w.k.sessionLog.explainTimeout(w.client, err))
 	default:
 		w.put()
 		return true

@@ -167,7 +167,12 @@ func (q *Queue) AwaitEnd(ctx context.Context, wait func(ctx context.Context, end
 	for {
 		c := q.chain.Load()
 		s := c.last()
-		end, err := s.QueryEnd(func() (int64, error) { return q.log.endOf(ctx, s.Queue) })
+		end, err := s.QueryEnd(func() (int64, error) {
+			// Other callers share the request, so ctx must not cancel it.
+			ctx, cancel := q.log.cluster.QueryContext()
+			defer cancel()
+			return q.log.endOf(ctx, s.Queue)
+		})
 		if err == nil {
 			current, cancel := context.WithCancel(ctx)
 			stop := context.AfterFunc(c.outdated, cancel)

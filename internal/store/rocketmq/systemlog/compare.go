@@ -43,6 +43,7 @@ func (r *Reader) compare(ctx context.Context) error {
 	r.compared = true
 	// Clear the error now, because the next response arrives only when something is written.
 	r.setReadErr(nil)
+	r.publishEnd()
 	return nil
 }
 

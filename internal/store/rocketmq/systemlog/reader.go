@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,12 +13,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-var errCatchingUp = errors.New("the log is still being read")
+var errCatchingUp = fmt.Errorf("%w: the log is still being read", store.ErrBehind)
 
 // startupTimeout is how long a starting node waits for a queue whose broker is unavailable.
 const startupTimeout = 10 * time.Second
@@ -31,6 +33,7 @@ type Reader struct {
 	moved     chan struct{} // see wake
 	remaining atomic.Int64  // messages left to read up to the last known end
 	limit     pullLimit
+	progress  progress
 
 	mu         sync.Mutex
 	catchUpErr error    // why the reader has not caught up; nil once it has
@@ -155,6 +158,7 @@ func (r *Reader) run() {
 			continue // The reader can do without that broker.
 		}
 		r.setReadErr(err)
+		r.progress.failGoals(err)
 		if r.down == nil {
 			r.down = r.failingQueue()
 			if r.log.outages.noteOutage(r.down, false) {
@@ -198,6 +202,7 @@ func (r *Reader) step(ctx context.Context) error {
 		}
 		r.caughtUp = true
 		r.setCatchUpErr(nil)
+		r.publishProgress()
 		select {
 		case <-r.ready:
 		default:
@@ -208,6 +213,7 @@ func (r *Reader) step(ctx context.Context) error {
 	if !r.caughtUp {
 		hold = 0
 	}
+	r.progress.beginPull()
 	res, err := r.pull.Pull(ctx, hold)
 	if err != nil {
 		return err
@@ -220,6 +226,10 @@ func (r *Reader) step(ctx context.Context) error {
 	if res.Generation != r.generation || outcome == remoting.Truncated || (seal != nil && res.MaxOffset <= seal.Offset) {
 		r.compared = false // The broker may now be serving a different log.
 		return nil
+	}
+	r.progress.endPull(end)
+	if !r.caughtUp {
+		r.setCatchUpErr(errCatchingUp) // An earlier outage is no longer the reason.
 	}
 	switch {
 	case outcome == remoting.Messages:
@@ -236,6 +246,7 @@ func (r *Reader) step(ctx context.Context) error {
 	case !r.caughtUp:
 		// There are no more messages, despite the end offset that the broker reported.
 		r.end = r.checkpoint.Offset
+		r.publishEnd()
 	case outcome == remoting.Unclear:
 		syncutil.Sleep(ctx, cluster.RetryDelay)
 	}
@@ -279,6 +290,7 @@ func (r *Reader) jump() {
 		r.mu.Lock()
 		r.segment = s
 		r.mu.Unlock()
+		r.progress.resetEnd(r.checkpoint.Offset)
 	}
 	r.pull.Jump(r.checkpoint.Offset - r.segment.base)
 }
@@ -320,6 +332,7 @@ func (r *Reader) restartAt(offset int64) {
 	r.caughtUp = false
 	r.setCatchUpErr(errCatchingUp)
 	r.checkpoint = logical.Checkpoint{Offset: offset}
+	r.publishProgress()
 	r.jump()
 }
 
@@ -406,5 +419,6 @@ func (r *Reader) apply(entries []view.Entry) error {
 		return &viewError{err}
 	}
 	r.syncWithView()
+	r.publishProgress()
 	return nil
 }

@@ -61,6 +61,8 @@ type FakeBroker struct {
 	parked   []parkedPull
 	faults   faults
 	held     string // the key in Log of a queue whose pulls are not answered
+
+	pullDelays map[string]time.Duration // by topic; replaced, never modified
 }
 
 // Reply describes how a FakeBroker handles a send request.

@@ -37,6 +37,7 @@ func (b *FakeBroker) park(r *remotingtest.Request, key string) {
 func (b *FakeBroker) AnswerPulls() {
 	var due []parkedPull
 	b.Mu.Lock()
+	delays := b.pullDelays
 	b.parked = slices.DeleteFunc(b.parked, func(p parkedPull) bool {
 		if p.key == b.held || (p.offset == len(b.Log[p.key]) && time.Now().Before(p.expires)) {
 			return false
@@ -46,7 +47,27 @@ func (b *FakeBroker) AnswerPulls() {
 	})
 	b.Mu.Unlock()
 	for _, p := range due {
+		if delay := delays[p.request.Fields["topic"]]; delay > 0 {
+			b.pullSlowly(p, delay)
+			continue
+		}
 		b.pull(p.request, p.key)
+	}
+}
+
+// pullSlowly answers p with a single message, after a delay.
+func (b *FakeBroker) pullSlowly(p parkedPull, delay time.Duration) {
+	p.request.Fields["maxMsgNums"] = "1"
+	time.AfterFunc(delay, func() { b.pull(p.request, p.key) })
+}
+
+// SlowDownReaders makes the views of a system topic lag, by serving one message per pull after the
+// given delay. A delay of 0 ends that.
+func (f *FakeCluster) SlowDownReaders(topic string, delay time.Duration) {
+	for _, b := range append(slices.Clone(f.Brokers), f.System.broker) {
+		b.Mu.Lock()
+		b.pullDelays = map[string]time.Duration{topic: delay}
+		b.Mu.Unlock()
 	}
 }
 
