@@ -19,7 +19,8 @@ import (
 var notMetrics = []string{
 	".Clients.Persistent", ".Store.Failed", ".Bridges.Since", ".Bridges.Rate", ".Bridges.SetAside", ".Bridges.Webhook",
 	".Sessions.Commands",
-	".Store.NearlyFull", // exported as the problem DiskNearlyFull
+	".RocketMQ.Sessions.Skips", // included in SnapshotsLoaded
+	".Store.NearlyFull",        // exported as the problem DiskNearlyFull
 	".TopicTree.Since", ".TopicTree.MaxBytes", ".TopicTree.TooLong", ".TopicTree.RetainedOmitted", ".TopicTree.RateSeconds",
 }
 
