@@ -15,6 +15,9 @@ const (
 	rewriteCost = 2.5
 	// minObsolete is the least number of obsolete records that are worth a new starting point.
 	minObsolete = 32
+	// recordOverhead is about what RocketMQ adds to a record that has a message of its own, in
+	// bytes.
+	recordOverhead = 256
 )
 
 // isWorthSkipping reports whether obsolete records matter beside a number of retained messages. As
@@ -114,7 +117,7 @@ func (s *survey) bestStart() (offset int64) {
 		needed.add(s.needed[i])
 		obsolete := all.records - needed.records
 		saving := float64(obsolete) - rewriteCost*float64(needed.records)
-		isAffordable := needed.records <= updates && float64(all.bytes-needed.bytes) >= rewriteCost*float64(needed.bytes)
+		isAffordable := needed.records <= updates && all.size()-needed.size() >= rewriteCost*needed.size()
 		if saving > best && isAffordable && isWorthSkipping(obsolete, s.qu.count) {
 			offset, best = s.spans[i].end, saving
 		}

@@ -233,6 +233,34 @@ func TestViewWithOnlyCopyDoesNotSkip(t *testing.T) {
 	}
 }
 
+// A node of 0.5 renews its values before it has read what has replaced them.
+func TestStaleCopyLosesAgainstCopy(t *testing.T) {
+	w := newWorld(t)
+	v := w.node(Options{})
+	w.append(w.rec("t", "old", 2, 1))
+	w.now += 2 * tombstoneTTL
+	w.append(w.rec("t", "new", 3, 1))
+	w.churn(v)
+	joined := w.skip(w.node(Options{}), w.compact(v))
+
+	w.append(rewritten(w.log[0].Data))
+	w.want(w.read(joined), "hot=h t=new")
+}
+
+// A deletion that has overtaken a copy neither prevents a skip nor is forgotten in it.
+func TestSkipKeepsContestedTombstone(t *testing.T) {
+	w := newWorld(t)
+	w.set("t", "v")
+	w.set("t", "")
+	w.append(rewritten(w.log[0].Data))
+	v := w.read(w.node(Options{}))
+	w.set("skipped", "v")
+	w.skip(v, int64(len(w.log)))
+
+	w.append(rewritten(w.log[0].Data))
+	w.want(w.read(v), "")
+}
+
 // Another queue, or the timer, may trigger a renewal at any time.
 func TestViewRenewsNothingBeforeItHasCaughtUp(t *testing.T) {
 	w := newWorld(t)

@@ -16,7 +16,7 @@
 //
 // RocketMQ brokers trim old records, so each record is rewritten before that happens (View.Renew).
 // A rewritten record keeps the message's position and has flagRewritten set. It carries no new
-// information, so it never overrides an original record from another queue. Compaction
+// information, so it overrides an original record from another queue only after a gap. Compaction
 // rewrites records earlier, so that new nodes can skip the obsolete ones (compact.go).
 //
 // A record is encoded as follows:

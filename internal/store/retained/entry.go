@@ -123,8 +123,9 @@ func (e *entry) compare(read *entry, afterGap bool) order {
 	if e.offset == lost && read.stored < e.stored && r.time <= e.rec.time {
 		return older
 	}
-	// The view has seen the original of a rewritten record, so that is older than the entry.
-	if r.rewritten && !e.rec.rewritten && !afterGap {
+	// The original of a rewritten record precedes every original that the view has read since. If
+	// the entry is rewritten too, only their publish times are known.
+	if r.rewritten && !afterGap && (!e.rec.rewritten || r.time < e.rec.time) {
 		return older
 	}
 	return newer

@@ -26,6 +26,8 @@ func (v *volume) add(o volume) {
 	v.originals += o.originals
 }
 
+func (v *volume) size() float64 { return float64(v.bytes + v.records*recordOverhead) }
+
 func (v *volume) scale(factor float64) {
 	for _, n := range []*int64{&v.records, &v.bytes, &v.originals} {
 		*n = int64(float64(*n) * factor)

@@ -15,6 +15,8 @@ func (v *View) Begin(q int) error {
 			switch {
 			case e.offset >= gap:
 				return nil
+			case e.offset == lost && e.kind() == keyTombstone: // The log may still have its value.
+				return nil
 			// other nodes were running, and would have rewritten the entry if it were still current
 			case found:
 				return t.drop(e)
@@ -68,14 +70,17 @@ func (v *View) SkipTo(q int, offset int64) error {
 }
 
 // SkipAhead continues queue q at a starting point, which reflects all records from the offset
-// origin on. It does nothing if the view has an entry that the point's author may not have known.
+// origin on. It does nothing if the view has a value that the point's author may not have known.
 func (v *View) SkipAhead(q int, offset, origin int64) error {
 	qu, now := v.stateOf(q), v.opts.Now()
 	isEmpty, isOnlyCopy := true, false
 	err := v.visit(func(of int, e *entry) {
-		if of == q {
-			isEmpty = false
-			isOnlyCopy = isOnlyCopy || (e.offset < origin && v.isNeeded(e, now) && !qu.isUnconfirmed(e))
+		if of != q {
+			return
+		}
+		isEmpty = false
+		if e.kind() == keyRetained && e.offset < origin && !v.isExpired(e, now) && !qu.isUnconfirmed(e) {
+			isOnlyCopy = true
 		}
 	})
 

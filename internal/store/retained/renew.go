@@ -10,6 +10,9 @@ import (
 // RenewOptions selects the records that Renew returns.
 type RenewOptions struct {
 	Queues []view.RefreshCutoff // for each queue of the log, which records will be trimmed soon
+	// Starts holds the starting points, by queue. A value that precedes one counts as missing. The
+	// point's author may have taken it for expired, with another clock or another KeepFor.
+	Starts map[int]int64
 	// Chosen reports whether this node is the live node responsible for a topic. Records that are
 	// missing from the log are rewritten regardless of which node is responsible.
 	Chosen func(topic string) bool
@@ -21,10 +24,11 @@ type RenewOptions struct {
 func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next string, err error) {
 	now := v.opts.Now()
 	want := func(e *entry) bool {
-		d := &opts.Queues[v.QueueOf(e.rec.Topic)]
+		q := v.QueueOf(e.rec.Topic)
+		d := &opts.Queues[q]
 		switch {
-		case e.offset == lost:
-			return !v.isExpired(e, now)
+		case e.offset == lost, e.offset < opts.Starts[q]:
+			return v.isNeeded(e, now)
 		case e.kind() == keyTombstone || e.stored >= d.Before:
 			return false
 		}

@@ -2,7 +2,9 @@ package retain
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -23,12 +25,17 @@ const (
 // runCompaction advances the starting points of the log until the store closes. See
 // docs/design/compaction.md.
 func (l *Messages) runCompaction() {
+	known := l.starts()
 	for {
 		copies := l.view.Copies()
 		if !syncutil.Sleep(l.ctx, compactInterval+rand.N(compactInterval)) {
 			return
 		}
 
+		if starts := l.starts(); !maps.Equal(starts, known) {
+			known = starts
+			l.registry.RenewNow() // This checks them against this node's view.
+		}
 		if err := l.compact(l.refreshStarts(), copies); err != nil && l.ctx.Err() == nil {
 			l.log.Warn("failed to compact the retained message log", "err", err, "hint", "until it succeeds, new nodes start more slowly")
 			syncutil.Sleep(l.ctx, compactRetryDelay)
@@ -45,7 +52,7 @@ func (l *Messages) refreshStarts() (queues []int) {
 		if q.Reader.CatchUpErr() != nil || !q.Reader.IsReadable() {
 			continue
 		}
-		l.view.ForgetHistory(q.Number, q.Start())
+		l.view.ForgetHistory(q.Number, q.FirstNeeded())
 		if q.Current().Broker.MayWrite() && q.RepeatStart(ctx) == nil {
 			queues = append(queues, q.Number)
 		}
@@ -61,21 +68,30 @@ func (l *Messages) compact(queues []int, copies int64) error {
 	if l.view.Copies() > copies || !l.view.MayCompact(queues, now) {
 		return nil
 	}
-	current, _ := l.catchUp(queues)
-	c, err := l.view.PlanCompaction(current, now)
+	isCurrent := l.catchUp()
+	c, err := l.view.PlanCompaction(slices.DeleteFunc(queues, func(q int) bool { return !isCurrent[q] }), now)
 	if err != nil || len(c.Queues()) == 0 {
 		return err
 	}
 
 	var failure error
-	for after, more := "", true; more; more = after != "" {
-		var recs []view.Entry
-		recs, after, err = c.Records(after)
+	for after, hasProbed := "", false; ; {
+		recs, next, err := c.Records(after)
 		if err != nil || l.view.Copies() > copies {
 			return cmp.Or(err, failure)
 		}
+
+		// Nodes that start together notice each other after a single record, instead of a batch.
+		isProbe := !hasProbed && len(recs) > 1
+		if isProbe {
+			recs, next, hasProbed = recs[:1], after, true
+		}
 		copies += int64(len(recs))
 		failure = cmp.Or(failure, l.rewriteBatch(c, recs))
+		if next == "" && !isProbe {
+			break
+		}
+		after = next
 	}
 	return cmp.Or(failure, l.setStarts(c))
 }
@@ -91,15 +107,15 @@ func (l *Messages) rewriteBatch(c *retained.Compaction, recs []view.Entry) error
 	for i, rec := range recs {
 		size += len(rec.Data)
 		if errs[i] != nil {
-			c.Abandon(l.view.QueueOf(retained.TopicOf(rec.Data)))
+			c.Abandon(l.queueOfRecord(rec))
 		}
 	}
 	syncutil.Sleep(l.ctx, max(time.Duration(len(recs))*time.Second/compactRecordRate, time.Duration(size)*time.Second/compactByteRate))
 
-	// A view that is behind could rewrite a value that was deleted long ago.
-	_, behind := l.catchUp(c.Queues())
-	for _, q := range behind {
-		c.Abandon(q)
+	for q, isCurrent := range l.catchUp() {
+		if !isCurrent {
+			c.Abandon(q)
+		}
 	}
 	return cmp.Or(errs...)
 }
@@ -112,19 +128,4 @@ func (l *Messages) setStarts(c *retained.Compaction) error {
 		cancel()
 	}
 	return err
-}
-
-// catchUp divides queues by whether the view reaches their present end in time.
-func (l *Messages) catchUp(queues []int) (current, behind []int) {
-	for _, q := range queues {
-		ctx, cancel := l.cluster.QueryContext()
-		err := l.queues[q].AwaitView(ctx, nil)
-		cancel()
-		if err == nil {
-			current = append(current, q)
-		} else {
-			behind = append(behind, q)
-		}
-	}
-	return current, behind
 }

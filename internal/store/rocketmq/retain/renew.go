@@ -3,6 +3,7 @@ package retain
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,10 +18,12 @@ func (l *Messages) RenewRetained() {
 	if l == nil {
 		return
 	}
-	due := retained.RenewOptions{Chosen: l.opts.Chosen}
+	due := retained.RenewOptions{Chosen: l.opts.Chosen, Starts: l.starts()}
 	for _, q := range l.queues {
 		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Current().Broker))
 	}
+
+	isCurrent := l.catchUp()
 	for after := ""; l.ctx.Err() == nil; {
 		recs, next, err := l.view.Renew(after, &due)
 		if err != nil {
@@ -29,7 +32,9 @@ func (l *Messages) RenewRetained() {
 			}
 			return
 		}
-		if cmp.Or(l.rewrite(recs)...) != nil {
+		count := len(recs)
+		recs = slices.DeleteFunc(recs, func(rec view.Entry) bool { return !isCurrent[l.queueOfRecord(rec)] })
+		if cmp.Or(l.rewrite(recs)...) != nil || len(recs) < count {
 			l.registry.RenewLater()
 		}
 		after = next
@@ -39,6 +44,34 @@ func (l *Messages) RenewRetained() {
 	}
 }
 
+// starts returns the starting points, by queue.
+func (l *Messages) starts() map[int]int64 {
+	all := map[int]int64{}
+	for _, q := range l.queues {
+		all[q.Number] = q.Start()
+	}
+	return all
+}
+
+// catchUp reports for each queue whether the view reaches its present end in time. A view that is
+// behind must not rewrite records, because their values may have been deleted long ago.
+func (l *Messages) catchUp() (isCurrent []bool) {
+	ctx, cancel := l.cluster.QueryContext()
+	defer cancel()
+
+	isCurrent = make([]bool, len(l.queues))
+	var all sync.WaitGroup
+	for i, q := range l.queues {
+		all.Go(func() { isCurrent[i] = q.Reader.CatchUpErr() == nil && q.AwaitView(ctx, nil) == nil })
+	}
+	all.Wait()
+	return isCurrent
+}
+
+func (l *Messages) queueOfRecord(rec view.Entry) int {
+	return l.view.QueueOf(retained.TopicOf(rec.Data))
+}
+
 // rewrite writes records again, and returns the result of each.
 func (l *Messages) rewrite(recs []view.Entry) []error {
 	l.view.Stats().Renewed.Add(int64(len(recs)))
@@ -46,7 +79,7 @@ func (l *Messages) rewrite(recs []view.Entry) []error {
 	errs := make([]error, len(recs))
 	for i, rec := range recs {
 		written.Add(1)
-		q := l.queues[l.view.QueueOf(retained.TopicOf(rec.Data))]
+		q := l.queues[l.queueOfRecord(rec)]
 		deadline := l.producer.Deadline()
 		q.Writer.Append(systemlog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: deadline, Done: func(err error) {
 			errs[i] = err

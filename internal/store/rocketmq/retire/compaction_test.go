@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -70,10 +71,10 @@ func (w *world) join(options ...func(*rocketmq.Options)) int64 {
 	return read
 }
 
-func (w *world) requireQuickJoin() {
+func (w *world) requireQuickJoin(options ...func(*rocketmq.Options)) {
 	w.t.Helper()
-	if read := w.join(); read > 4*devices {
-		w.t.Errorf("a new node has read %d records for %d values", read, 2*devices)
+	if read := w.join(options...); read > 4*devices {
+		w.t.Errorf("a starting node has read %d records for %d values", read, 2*devices)
 	}
 }
 
@@ -226,6 +227,58 @@ func TestStartIsFoundBehindOldNodes(t *testing.T) {
 	})
 }
 
+func TestNodeThatMissedMoveSkips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b")
+		n := w.start(fewRoutes)
+		stopped := w.age(n, 10)
+		w.reach(n, "b", "a", retire.Writable)
+		for i := range 10 {
+			w.update(n, "hot", fmt.Sprint("later", i))
+		}
+		pass(settleTime)
+		w.requireQuickJoin(stopped.sameDir)
+	})
+}
+
+func TestOtherNodeRestoresWhatCompactionTookForExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a")
+		w.age(w.start(fewRoutes, func(o *rocketmq.Options) { o.Retained.KeepFor = time.Minute }), 10)
+		pass(settleTime / 2)
+		w.start(fewRoutes) // It starts too late to compact first.
+		pass(settleTime/2 + time.Minute)
+		w.requireQuickJoin()
+	})
+}
+
+// On a slow broker, several nodes begin before they read each other's copies.
+func TestCollidingCompactionsRewriteLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a")
+		var nodes []*node
+		for range testutil.Size(t, 4, 8) {
+			nodes = append(nodes, w.start(fewRoutes))
+		}
+		w.age(nodes[0], 2)
+		w.On(func(_ *broker, r *remotingtest.Request) bool {
+			if r.Fields["b"] == "MQTT_SYS_RETAINED" && isCopy(r.Body) {
+				pass(2 * time.Second)
+			}
+			return false
+		})
+		pass(settleTime)
+
+		var rewritten int64
+		for _, n := range nodes {
+			rewritten += n.RetainedStats().Renewed.Load()
+		}
+		if rewritten == 0 || rewritten >= 2*devices {
+			t.Errorf("%d records were rewritten for %d old values", rewritten, devices)
+		}
+	})
+}
+
 func compactionFaults() []simFault {
 	return []simFault{
 		{"all crash", func(w *world, nodes []*node) { w.restart(nodes, true) }},
@@ -244,7 +297,7 @@ func compactionFaults() []simFault {
 // TestCompactionSimulation injects a fault at one write of a compaction. With the tag long, it
 // tries every fault at every write.
 func TestCompactionSimulation(t *testing.T) {
-	const writes = 6 // per queue, two messages with copies and an announcement
+	const writes = 7 // a probe, and per queue, two messages with copies and an announcement
 	for _, fault := range compactionFaults() {
 		for step := int32(1); step <= writes; step++ {
 			if testutil.Long || (step == 1 && (fault.name == "retirement" || fault.name == "full disk")) {

@@ -229,8 +229,11 @@ func ifTransient(ctx context.Context, err error) error {
 	return nil
 }
 
-// Start returns the offset below which a new node does not read q, once any move is complete.
-func (q *Queue) Start() int64 {
+// Start returns the offset of q's starting point, or 0 if it has none.
+func (q *Queue) Start() int64 { return q.starts.get().offset }
+
+// FirstNeeded returns the offset at which a new node begins to read q, once any move is complete.
+func (q *Queue) FirstNeeded() int64 {
 	q.starts.mu.Lock()
 	defer q.starts.mu.Unlock()
 	return max(q.starts.current.offset, q.starts.first, q.chain.Load().last().base)
@@ -251,9 +254,11 @@ func (q *Queue) SetStart(ctx context.Context, offset int64, proof []byte) error 
 
 	// Every view reflects all that the log still has, and so all that the previous point stands
 	// for.
-	s.origin = first
-	if previous.offset >= first {
+	switch {
+	case previous.offset >= first:
 		s.origin = previous.origin
+	case !q.IsCompleteFrom(first): // A complete move stands for all earlier segments.
+		s.origin = first
 	}
 	return q.announce(ctx, &s)
 }
@@ -266,7 +271,7 @@ func (q *Queue) RepeatStart(ctx context.Context) error {
 	isHidden := known.unmarked >= maxUnmarked || (known.last != "" && parseStart(known.last).offset != s.offset)
 	known.mu.Unlock()
 
-	if !isHidden || s.offset == 0 || s.offset < q.Start() {
+	if !isHidden || s.offset == 0 || s.offset < q.FirstNeeded() {
 		return nil
 	}
 	return q.announce(ctx, &s)
