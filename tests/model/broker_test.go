@@ -35,6 +35,7 @@ type broker struct {
 	diskSize int64
 	clock    systemClock
 	nodes    []*process
+	stopped  *process     // the node that stop-node has taken out of nodes, or nil
 	rocketmq *rocketMQ    // nil if the broker is standalone
 	repairs  []func()     // end the current faults
 	heapUsed atomic.Int64 // what the nodes measure, in percent of their budget
@@ -92,6 +93,9 @@ func (b *broker) clients() []*client {
 func (b *broker) start() {
 	if b.clustered {
 		b.rocketmq = startRocketMQ(b.w)
+	}
+	if b.stopped != nil {
+		b.nodes, b.stopped = append(b.nodes, b.stopped), nil
 	}
 	for _, p := range b.nodes {
 		p.replaceDisk()

@@ -115,6 +115,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addPast(seed, with, without)
 	g.addUsers(seed, with, without)
 	g.addDiagnoses(seed, with, without)
+	g.addCompaction(seed, with, without)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

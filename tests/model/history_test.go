@@ -64,6 +64,7 @@ type site struct {
 	relapses    spans // a restore or a repair undid the acknowledgments of this time
 	unordered   spans // a node ran without orderedGroups
 	cancels     spans // the operator canceled all delayed messages
+	truncations spans // RocketMQ lost the end of the retained log
 	rewinds     rewinds
 
 	dropped   map[string]int // the broker's counters, summed over all of its processes

@@ -29,7 +29,7 @@ func (w *world) request(port uint16, method, path string, body []byte) (response
 		defer res.Body.Close()
 		response, err = io.ReadAll(res.Body)
 		if res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict {
-			err = errNoTarget
+			err = fmt.Errorf("%w: %s", errNoTarget, response)
 		} else if res.StatusCode >= http.StatusMultipleChoices {
 			err = fmt.Errorf("%s: %s", res.Status, response)
 		}

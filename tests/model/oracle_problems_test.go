@@ -37,6 +37,8 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	case "MessagesMissed":
 		return local.damages.overlaps(span{0, d.to}) ||
 			slices.ContainsFunc(o.messages, func(m *message) bool { return o.retentionMayDelete(m, span{m.sent.from, d.to}) })
+	case "RocketMQLogWentBack":
+		return local.truncations.overlaps(last(time.Hour + sampling))
 	case "DataDamaged":
 		return local.damages.overlaps(span{0, d.to})
 	case "StoreFull":

@@ -17,12 +17,14 @@ type pair struct{ step, with string }
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path"
+	clusterSteps    = clusterFaults + ",promote,lose-users," + compactionSteps
+	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
-	{standaloneSteps, "rocketmq,half-failures," + clusterFaults, "a node on RocketMQ has no log of its own"},
-	{clusterFaults + ",promote,lose-users", "disk,retention,damage", "these features need the embedded log"},
-	{clusterFaults + ",promote,lose-users", "clock", "the clocks of a cluster must be synchronized"},
+	{standaloneSteps, "rocketmq,half-failures,compaction," + clusterFaults, "a node on RocketMQ has no log of its own"},
+	{clusterSteps, "disk,retention,damage", "these features need the embedded log"},
+	{clusterSteps, "clock", "the clocks of a cluster must be synchronized"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
 	{"deny,break-http", "events", "the oracle cannot count the events that a client may not read"},
 	{"ban,unban", clusterFaults, "the oracle cannot know which nodes have the change"},
@@ -77,7 +79,7 @@ func dryRun(s script) []performance {
 	var c coverage
 	world, banned := s.declaration("world"), map[string]bool{}
 	needsRocketMQ := func(word string) bool { // such a step ends the faults of a cluster
-		return slices.Contains([]string{"restart", "crash", "migrate", "inject", "request", "cancel", "delete", "rewind", "discard"}, word)
+		return slices.Contains(strings.Split("restart,crash,migrate,inject,request,cancel,delete,rewind,discard,"+compactionSteps, ","), word)
 	}
 	for _, st := range where(s, func(st step) bool { return !st.declares() }) {
 		if (st.verb() == "unban" && !banned[st.client()]) || (st.client() == bridgeKind && world.number("remotes") == 0) {

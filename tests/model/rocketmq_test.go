@@ -19,6 +19,8 @@ type rocketMQ struct {
 	host     *memnet.Host
 	cluster  *testkit.FakeCluster
 	failover string
+
+	hasRetired bool // one of the two brokers is read-only or gone
 }
 
 // Listen implements remotingtest.Network.
@@ -30,7 +32,7 @@ func startRocketMQ(w *world) *rocketMQ {
 	// The first-level topic c has no RocketMQ topic, so it uses the default one.
 	r.cluster.Topics = map[string]int{"a": 1, "b": 1, "MQTT_DEFAULT": 1, "MQTT_SYS_TOPIC": 1}
 	if w.setup.has("spread") {
-		r.cluster.Topics["MQTT_SYS_SESSION"], r.cluster.Topics["MQTT_SYS_RETAINED"] = 1, 1
+		r.cluster.Topics["MQTT_SYS_SESSION"], r.cluster.Topics[retainedTopic] = 1, 1
 	}
 	if w.hasUsers {
 		r.cluster.Topics[usersTopic] = 1

@@ -49,6 +49,14 @@ import (
 //	                                      make the webhook's server and the handler fail
 //	repair                                end fill and the faults that begin with break
 //	promote [broker=N]                    replace a RocketMQ broker with a slave that lacks topics
+//	retire [broker=N] [stops]             retire one; with stops, it must become safe to stop
+//	age                                   write retained history, and wait until new nodes skip it
+//	truncate-retained [broker=N] [back=N] lose the last messages of each queue of the retained log
+//	truncate-retained crash [wipe]        also crash one of several nodes at that moment
+//	stop-node [crash]                     continue without the last node
+//	return-node [skips]                   start it again, and read its retained messages; with
+//	                                      skips, it must not have read the history of age
+//	try-node [skips]                      do the same with a new node, which then leaves
 //
 // The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
 // [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS]. KIND is bridge, webhook or
@@ -109,6 +117,8 @@ func (w *world) dispatch(s step) {
 		b.breakRocketMQ(s)
 	case "break-slave", "break-writes", "break-path", "promote":
 		b.breakBroker(s)
+	case "age", "truncate-retained", "retire", "stop-node", "return-node", "try-node":
+		b.changeCluster(s)
 	case "break-link":
 		w.breakLink(s)
 	case "break-webhook":
@@ -226,7 +236,8 @@ func (w *world) repair() {
 	w.webhook.setFault(nil)
 }
 
-// auditorOf names a client that first connects at the end of a run, to read the retained messages.
+// auditorOf names a client that reads the retained messages at the end of a run, and on each node
+// that is added. No step of a script disturbs it.
 func auditorOf(s *site) string { return "auditor-" + s.name }
 
 // drain ends all faults and brings every client back, without restarting a running broker. The

@@ -51,7 +51,7 @@ type world struct {
 	revised int              // the number of revisions that have been applied
 	coverage
 
-	hasDiskErrors, hasUsers bool
+	hasDiskErrors, hasUsers, readsOldMessages bool
 }
 
 // A finding is a violated guarantee.
@@ -118,6 +118,7 @@ func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
 	w.hasDiskErrors = slices.ContainsFunc(s, func(s step) bool { return s.has("eio") })
 	w.hasUsers = slices.ContainsFunc(s, step.concernsUsers)
+	w.readsOldMessages = slices.ContainsFunc(s, step.readsOldMessages)
 	w.host = w.net.NewHost()
 	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)

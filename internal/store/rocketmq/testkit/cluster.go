@@ -110,6 +110,14 @@ func (f *FakeCluster) Connect(t testing.TB) *remoting.Client {
 	return client
 }
 
+// Remove unregisters a broker and stops it.
+func (f *FakeCluster) Remove(b *FakeBroker) {
+	f.Mu.Lock()
+	f.Brokers = slices.DeleteFunc(slices.Clone(f.Brokers), func(other *FakeBroker) bool { return other == b })
+	f.Mu.Unlock()
+	b.Server.Stop()
+}
+
 // handle serves the requests to the name server.
 func (f *FakeCluster) handle(r *remotingtest.Request) {
 	f.Mu.Lock()
@@ -117,8 +125,8 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 	kv, err := json.Marshal(map[string]any{"table": f.KV})
 	listSystem := f.ListSystem
 	none := f.KV == nil || err != nil
-	f.Mu.Unlock()
 	brokers, override := f.Brokers, f.Address
+	f.Mu.Unlock()
 	if queues == 0 && strings.HasPrefix(r.Fields["topic"], systemPrefix) {
 		brokers, override, queues = []*FakeBroker{f.System.broker}, "", 1
 	}

@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"sort"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,6 +52,24 @@ func (b *FakeBroker) refusePull(r *remotingtest.Request) bool {
 	return refused
 }
 
+// LoseTail restarts the broker without the last n messages of each queue whose topic has the given
+// prefix. Messages that were stored before oldest survive. It returns the number of lost messages.
+func (b *FakeBroker) LoseTail(prefix string, n int, oldest time.Time) (lost int) {
+	b.Server.Stop()
+	defer b.Server.Restart()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+
+	for key, log := range b.Log {
+		if strings.HasPrefix(key, prefix) {
+			end := max(len(log)-n, sort.Search(len(log), func(i int) bool { return log[i].At >= oldest.UnixMilli() }))
+			b.Log[key] = log[:end:end]
+			lost += len(log) - end
+		}
+	}
+	return lost
+}
+
 // Repair undoes LoseSlave and FillDisk.
 func (b *FakeBroker) Repair() { b.answerSends(nil) }
 
@@ -76,6 +95,13 @@ func (b *FakeBroker) Promote(t testing.TB, queues int) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	b.Server, b.faults = slave, faults{served: served}
+}
+
+// RestoreTopics creates the topics that the broker has lacked since Promote, as an operator would.
+func (b *FakeBroker) RestoreTopics() {
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	clear(b.faults.served)
 }
 
 // servedQueues returns how many queues of a topic the broker serves, given the usual number.
