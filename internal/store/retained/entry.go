@@ -123,9 +123,9 @@ func (e *entry) compare(read *entry, afterGap bool) order {
 	if e.offset == lost && read.stored < e.stored && r.time <= e.rec.time {
 		return older
 	}
-	// The original of a rewritten record precedes every original that the view has read since. If
-	// the entry is rewritten too, only their publish times are known.
-	if r.rewritten && !afterGap && (!e.rec.rewritten || r.time < e.rec.time) {
+	// The place of a rewritten record in the log says nothing about its age, and a truncation may
+	// have removed its original. The publish times decide, and an original wins a tie.
+	if r.rewritten && !afterGap && (r.time < e.rec.time || (r.time == e.rec.time && !e.rec.rewritten)) {
 		return older
 	}
 	return newer

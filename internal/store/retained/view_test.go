@@ -140,16 +140,26 @@ func TestNewestMessageWins(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
+			var recs [][]byte // with one publish time, which therefore decides nothing
 			for _, r := range c.log {
 				b := w.rec("t", r.payload, r.q, r.offset)
 				if r.again {
 					b = rewritten(b)
 				}
-				w.append(b)
+				recs = append(recs, b)
 			}
+			w.append(recs...)
 			w.want(w.read(w.node(Options{})), c.want)
 		})
 	}
+}
+
+// After a truncation, the log may have only a copy of a topic's first message in another queue.
+func TestCopyOfTruncatedRecordWins(t *testing.T) {
+	w := newWorld(t)
+	w.append(w.rec("created", "", 1, 5), w.rec("deleted", "old", 1, 6), w.rec("updated", "old", 1, 7))
+	w.append(rewritten(w.rec("created", "new", 2, 1)), rewritten(w.rec("deleted", "", 2, 2)), rewritten(w.rec("updated", "new", 2, 3)))
+	w.want(w.read(w.node(Options{})), "created=new updated=new")
 }
 
 // All nodes reach the same state, whatever the order of the records and however they batch their
