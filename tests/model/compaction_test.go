@@ -62,6 +62,7 @@ func (b *broker) ageRetainedLog() {
 		for i := range hotTopics {
 			c.publish(stepf("publish topic=a/hot%d qos=1 retain size=%d", i, size))
 		}
+		w.await("an update", func() bool { return len(c.requests) == 0 })
 		w.sleep(pause)
 	}
 	c.disconnect()

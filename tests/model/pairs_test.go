@@ -79,7 +79,8 @@ func dryRun(s script) []performance {
 	var c coverage
 	world, banned := s.declaration("world"), map[string]bool{}
 	needsRocketMQ := func(word string) bool { // such a step ends the faults of a cluster
-		return slices.Contains(strings.Split("restart,crash,migrate,inject,request,cancel,delete,rewind,discard,"+compactionSteps, ","), word)
+		const words = "restart,crash,migrate,inject,request,cancel,delete,rewind,discard," + compactionSteps
+		return slices.Contains(strings.Split(words, ","), word)
 	}
 	for _, st := range where(s, func(st step) bool { return !st.declares() }) {
 		if (st.verb() == "unban" && !banned[st.client()]) || (st.client() == bridgeKind && world.number("remotes") == 0) {
