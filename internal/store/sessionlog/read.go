@@ -197,7 +197,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	if rec.kind == kindSnapshot {
 		err = qu.applySnapshotLocked(x, rec)
 	} else {
-		qu.snapshots.records++
+		qu.snapshots.countRecord(&rec.record)
 		rec.outcome, err = x.apply(&rec.record)
 	}
 	if err != nil {

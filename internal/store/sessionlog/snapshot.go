@@ -60,6 +60,7 @@ type snapshots struct {
 	attempt attempt          // the snapshot in progress
 	latest  completeSnapshot // the latest complete snapshot
 	records int64            // records applied since the begin record of the latest snapshot
+	updates int64            // how many of these records are session updates
 
 	phase  phase
 	served bool // this node has served clients from the current state
@@ -97,6 +98,7 @@ type attempt struct {
 	offset, time int64
 	chunks       uint64
 	records      int64 // snapshots.records at the begin record
+	updates      int64 // snapshots.updates at the begin record
 }
 
 // completeSnapshot describes a snapshot whose end record has been read.
@@ -116,6 +118,15 @@ func newSnapshots(first int64, phase phase) snapshots {
 
 // lineage returns the lineage that the attempt starts if it is a reset.
 func (a *attempt) lineage() uint64 { return uint64(a.time)<<22 ^ uint64(a.offset) }
+
+// countRecord counts a record that is not part of a snapshot. The records of nodes and groups are
+// not session updates, because even a calm cluster writes them every second.
+func (s *snapshots) countRecord(r *record) {
+	s.records++
+	if _, isGroup := shareFilter(r.key); !isGroup && r.kind != kindHeartbeat && r.kind != kindFence {
+		s.updates++
+	}
+}
 
 // snapshotPart is a decoded snapshot record that continues the current attempt.
 type snapshotPart struct {
@@ -137,7 +148,7 @@ func (s *snapshots) advance(r *record, at *view.Record, now time.Time) (p snapsh
 	}
 	switch p.kind {
 	case partBegin:
-		*a = attempt{offset: at.Offset, time: at.Time, records: s.records}
+		*a = attempt{offset: at.Offset, time: at.Time, records: s.records, updates: s.updates}
 	case partChunk:
 		a.chunks++
 		p.items = d.B
@@ -148,7 +159,7 @@ func (s *snapshots) advance(r *record, at *view.Record, now time.Time) (p snapsh
 			return p, false
 		}
 		s.latest = completeSnapshot{begin: a.offset, end: at.Offset, time: a.time, keys: keys, reset: p.lineage == a.lineage()}
-		s.records, s.requested = s.records-a.records, false
+		s.records, s.updates, s.requested = s.records-a.records, s.updates-a.updates, false
 		*a = attempt{offset: none}
 	default:
 		return p, false
@@ -209,7 +220,7 @@ func (s *snapshots) encode(next int64) []byte {
 	b = binary.BigEndian.AppendUint64(b, s.lineage)
 	for _, v := range [...]int64{
 		next, s.first, s.records, s.attempt.offset, s.attempt.time, int64(s.attempt.chunks), s.attempt.records,
-		s.latest.begin, s.latest.end, s.latest.time, s.latest.keys,
+		s.latest.begin, s.latest.end, s.latest.time, s.latest.keys, s.updates, s.attempt.updates,
 	} {
 		b = binary.AppendVarint(b, v)
 	}
@@ -230,6 +241,9 @@ func decodeSnapshots(b []byte, next int64) (s snapshots, ok bool) {
 	s.first, s.records = d.Int(), d.Int()
 	s.attempt = attempt{offset: d.Int(), time: d.Int(), chunks: uint64(d.Int()), records: d.Int()}
 	s.latest = completeSnapshot{begin: d.Int(), end: d.Int(), time: d.Int(), keys: d.Int(), reset: b[2] != 0}
+	if len(d.B) > 0 { // version 0.5 omits these fields
+		s.updates, s.attempt.updates = d.Int(), d.Int()
+	}
 	return s, ok && d.Err == nil
 }
 

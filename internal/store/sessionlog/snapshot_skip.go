@@ -22,6 +22,10 @@ import (
 // so only a replay makes progress if the reads keep failing.
 const maxSkipAttempts = 3
 
+// hiddenBurst is added to the estimate of a backlog. A node notices a burst only after it has
+// pulled thousands of its records, which is more than a small state holds.
+const hiddenBurst = 4000
+
 type skipStage byte
 
 const (
@@ -75,9 +79,9 @@ func (qu *queue) considerSkipLocked(k *skip) {
 
 // isSkipCheaperLocked estimates whether a snapshot at the given offset costs less than the records
 // before it. A skip first removes the old sessions, each of which costs about as much as a record.
-// Its additional reads are not free even if there are no sessions. readMu must be held.
+// readMu must be held.
 func (qu *queue) isSkipCheaperLocked(offset int64, density float64) bool {
-	return float64(offset-qu.next)*density > float64(qu.sessions+qu.loadCostLocked()+firstWindow)
+	return offset > qu.next && float64(offset-qu.next)*density+hiddenBurst > float64(qu.sessions+qu.loadCostLocked())
 }
 
 // CancelLookAhead makes Next return the offset and the bookmark of queue q's state again. The

@@ -3,6 +3,7 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -165,6 +166,41 @@ func TestQuickRestartDoesNotLookAhead(t *testing.T) {
 		t.Error("the node searches for a snapshot")
 	}
 	w.mustCatchUp(n, 0)
+}
+
+// openLarge opens a node whose state of queue 0 seems so large that a skip has to save about the
+// given number of records.
+func (w *world) openLarge(disk *vfs.MemFS, records int64) *node {
+	n := w.open(disk)
+	check(w.t, n.c.CancelLookAhead(0))
+	n.c.queues[0].snapshots.latest.keys = (hiddenBurst + records) * 5 / 2
+	check(w.t, n.c.Seek(0, int64(len(w.log[0]))))
+	return n
+}
+
+func TestLargeStateSkipsOnlyALargeBurst(t *testing.T) {
+	for burst, skips := range map[int]int64{500: worldQueues - 1, 2000: worldQueues} {
+		w, disk := newAbsenceWorld(t)
+		n := w.openLarge(disk, 1000)
+
+		// Duplicates of a record fill the first message, and are rejected.
+		next, _ := n.c.Next(0)
+		entries := append(slices.Repeat(w.log[0][next:next+1], burst), w.log[0][next+1:]...)
+		check(t, n.c.Read(0, entries, int64(len(w.log[0])), nil))
+		w.mustCatchUp(n, skips)
+	}
+}
+
+func TestLargeStateReplaysToANearbySnapshot(t *testing.T) {
+	const records = 300
+	w, disk := newAbsenceWorld(t)
+	w.nodes[0].c.opts.Snapshots.MinRecords = 2 * records
+	for range records {
+		w.tick()
+	}
+	n := w.openLarge(disk, records)
+	w.readUntil(n, skipFound)
+	w.mustCatchUp(n, worldQueues-1)
 }
 
 // The latest snapshot is not a reset itself, but descends from one that lacks the sessions.

@@ -122,6 +122,37 @@ func TestStartDoesNotDependOnHistory(t *testing.T) {
 	}
 }
 
+func TestOnlySessionUpdatesReplaceAnAgedSnapshot(t *testing.T) {
+	w := newWorld(t, 1)
+	a := w.nodes[0]
+	for i := range minAgedUpdates {
+		w.mustConnect(a, "c")
+		a.change(detach("c", int64(i))).settled(w).mustSucceed(t)
+	}
+	a.stop(t) // the count survives a restart
+	group := &sharer{n: w.start(a.fs), members: 1}
+
+	const oneSnapshot = 3 // a begin record, a chunk and an end record
+	for round, want := range []int{0, oneSnapshot, oneSnapshot, oneSnapshot} {
+		for range agedSnapshot/1000 - 10 {
+			group.report(nil)
+			w.tick()
+		}
+		if got := w.countSnapshotRecords(); got != want {
+			t.Fatalf("%d snapshot records after round %d, want %d", got, round, want)
+		}
+	}
+}
+
+func TestSnapshotProgressOf05IsDecoded(t *testing.T) {
+	s := newSnapshots(0, finalized)
+	s.status, s.records = synced, 7
+	b := s.encode(9)
+	if got, ok := decodeSnapshots(b[:len(b)-2], 9); !ok || got.status != synced || got.records != 7 {
+		t.Errorf("without the counts of updates: %+v, %v", got, ok)
+	}
+}
+
 func TestSnapshotIsPacedAndDelaysNoConnect(t *testing.T) {
 	w := newSnapshotWorld(t, 1, false)
 	a := w.nodes[0]

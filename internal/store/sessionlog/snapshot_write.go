@@ -35,6 +35,13 @@ type SnapshotLimits struct {
 	ChunkBytes int
 }
 
+// SnapshotLimits.MinRecords keeps a small queue from writing snapshots all the time, but can be
+// many times its state. A lower minimum therefore applies once the latest snapshot has aged.
+const (
+	agedSnapshot   = 3 * 60 * 1000 // in milliseconds of log time
+	minAgedUpdates = 100
+)
+
 // beginSnapshotLocked appends a begin record if a snapshot is due and this node should write it.
 // readMu must be held.
 func (qu *queue) beginSnapshotLocked(now time.Time, e *effects) {
@@ -99,6 +106,9 @@ func (qu *queue) isSnapshotDueLocked() bool {
 		oldest = s.latest.time
 	} else if s.phase == upgrading {
 		return true // see announcedPhaseLocked
+	}
+	if qu.clock-oldest > agedSnapshot && s.updates > max(minAgedUpdates, qu.loadCostLocked()) {
+		return true
 	}
 	return s.requested || s.records > qu.maxRecordsLocked() || qu.writer.isTrimmedSoon(qu.number, oldest)
 }

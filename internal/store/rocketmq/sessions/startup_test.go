@@ -173,7 +173,18 @@ func TestReturningNodeReadsAtMostTwiceAsMuchAsAnEmptyOne(t *testing.T) {
 	}
 }
 
-// Neither the offsets nor the earlier run reveal the backlog, but the first batch does.
+// mustReturnCheaply compares a node that starts on an old directory with an empty one.
+func (f *agingFleet) mustReturnCheaply(old string) {
+	f.t.Helper()
+	returning, _ := f.measureStart(old)
+	empty, _ := f.measureStart(f.t.TempDir())
+	f.t.Logf("the returning node read %d records, and the empty one %d", returning, empty)
+	if returning > 2*empty {
+		f.t.Error("the returning node read too much")
+	}
+}
+
+// The offsets do not reveal the size of the backlog.
 func TestReturningNodeSkipsABurstOfFewMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newAgingFleet(t, 200)
@@ -182,30 +193,45 @@ func TestReturningNodeSkipsABurstOfFewMessages(t *testing.T) {
 		old := f.copyDir(f.dir)
 		f.update(20)
 		f.takeSnapshot()
-		f.run(old, func(s *rocketmq.Store) {
-			if applied := s.SessionLogStats().Read.Load(); applied > int64(f.devices) {
-				t.Errorf("the node applied %d records", applied)
-			}
-		})
+		f.mustReturnCheaply(old)
 	})
 }
 
-// Up to 5,000 records may follow a queue's snapshot, so the ratio can be higher for a fleet whose
-// first ten updates amount to much less than that.
-func TestJoiningNodeDoesNotReadTheSessionHistory(t *testing.T) {
+func TestReturningNodeSkipsTheRemovalOfMostSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newAgingFleet(t, 400)
-		f.update(10)
+		f := newAgingFleet(t, 500)
+		f.update(1)
+		f.takeSnapshot()
+		old := f.copyDir(f.dir)
+		f.run(f.dir, func(s *rocketmq.Store) {
+			for ; f.devices > 10; f.devices-- {
+				f.change(s, &store.Change{Kind: store.Remove, Client: fmt.Sprint(f.devices - 1)})
+			}
+		})
 		f.idle()
-		young, _ := f.measureStart(t.TempDir())
-		f.update(90)
-		f.idle()
-		aged, _ := f.measureStart(t.TempDir())
-		t.Logf("%d devices: %d records after 10 updates, and %d after 100", f.devices, young, aged)
-		if aged > 2*young {
-			t.Error("the cost grows with the history")
-		}
+		f.update(1)
+		f.takeSnapshot()
+		f.mustReturnCheaply(old)
 	})
+}
+
+func TestJoiningNodeDoesNotReadTheSessionHistory(t *testing.T) {
+	for _, devices := range []int{5, 100, 400} {
+		testutil.Simulate(t, fmt.Sprint(devices), func(t *testing.T) {
+			f := newAgingFleet(t, devices)
+			joinAfter := func(updates int) int64 {
+				f.update(updates)
+				f.run(f.dir, func(*rocketmq.Store) { f.idle() })
+				records, _ := f.measureStart(t.TempDir())
+				return records
+			}
+			young, aged := joinAfter(10), joinAfter(90)
+			t.Logf("%d records after 10 updates, and %d after 100", young, aged)
+			if aged > 2*young {
+				t.Error("the cost grows with the history")
+			}
+		})
+	}
 }
 
 // If the reader mistook the offset of a failed look-ahead for the view's, it would repair the log
