@@ -227,6 +227,19 @@ func TestStartIsFoundBehindOldNodes(t *testing.T) {
 	})
 }
 
+func TestLookupOutlastsMissedLongPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a")
+		w.On(func(_ *broker, r *remotingtest.Request) bool {
+			hold, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
+			return r.Fields["topic"] == "MQTT_SYS_RETAINED" && hold > 0
+		})
+		n := w.start()
+		testutil.Must(t, w.retain(n, "t/a", "new"))
+		w.requireCalm(n)
+	})
+}
+
 func TestNodeThatMissedMoveSkips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")

@@ -16,6 +16,11 @@ var (
 	errNotServed  = errors.New("timed out waiting for records that the broker has stored")
 )
 
+// overdueDelay is how long a long poll may withhold a known record before it is replaced. A broker
+// that has missed the record would answer after 5 s, too late to distinguish it from one that is
+// down.
+const overdueDelay = 500 * time.Millisecond
+
 // goal is an offset that one goroutine waits for.
 type goal struct {
 	end     int64
@@ -68,11 +73,14 @@ func (q *Queue) awaitOffset(ctx context.Context, end int64, reached *atomic.Bool
 			return ctx.Err()
 		case <-q.log.opts.Failed:
 			return store.ErrFailed
-		case <-time.After(left):
+		case <-time.After(min(left, overdueDelay)):
 		}
 		p.mu.Lock()
 		left = p.timeLeftLocked(began)
 		p.mu.Unlock()
+		if left <= cluster.QueryTimeout-overdueDelay {
+			q.Reader.wake()
+		}
 	}
 	return errNotServed
 }

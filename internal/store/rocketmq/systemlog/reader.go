@@ -267,7 +267,7 @@ func (r *Reader) needsAnotherRound() bool {
 	return true
 }
 
-// wake ends the long poll, because a broker that has missed or lost the seal would not answer it.
+// wake ends the long poll, because a broker that has missed or lost a message would not answer it.
 func (r *Reader) wake() {
 	syncutil.Wake(r.moved)
 }
