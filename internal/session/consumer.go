@@ -52,14 +52,20 @@ type Consumer struct {
 	packet  []byte
 	closed  bool
 
+	// A lookup of retained messages waits for a lagging view until the consumer stops or its
+	// session ends, because a bridge cannot postpone its decision about a message.
+	lookups    context.Context
+	endLookups context.CancelFunc
+
 	importedErr error // why EachImportedChange has not seen the whole imported backlog
 }
 
 // Attach opens the session of a consumer, and applies any change of its filters. It takes the
-// session over if another node has it. The caller must call Close.
+// session over if another node has it. ctx also limits later lookups. The caller must call Close.
 func (m *Manager) Attach(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{opts: o, Queue: QueueLimit{limit: o.MaxQueued}}
 	c.Queue.applies.Store(true)
+	c.lookups, c.endLookups = context.WithCancel(ctx)
 	c.inbox = consumerInbox{owner: c, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	peer := Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: store.ConsumerPrincipal}
 	c.Client = newClient(m, &c.inbox, peer, newConsumerPolicy(&m.opts))
@@ -180,6 +186,7 @@ func (c *Consumer) Close(cause error) {
 		c.Stop(cause)
 		c.Closed(cause.Error())
 		c.m.consumers.large.forget(c)
+		c.endLookups()
 	}
 }
 

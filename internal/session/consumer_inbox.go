@@ -160,7 +160,10 @@ func (in *consumerInbox) Congested() bool {
 }
 
 // Close implements Conn.
-func (in *consumerInbox) Close() { in.end.Do(func() { close(in.ended) }) }
+func (in *consumerInbox) Close() {
+	in.end.Do(func() { close(in.ended) })
+	in.owner.endLookups()
+}
 
 // StopReading implements Conn.
 func (in *consumerInbox) StopReading() { in.Close() }

@@ -20,7 +20,7 @@ func (c *Consumer) FindRetained(filter, after string) (recs []store.Record, next
 	if !c.m.opts.Capabilities.Retain {
 		return nil, "", nil
 	}
-	recs, next, err = c.m.opts.Store.FindRetained(filter, after, nil, min(cursor.PageBytes, c.Share()))
+	recs, next, err = store.FindRetainedAfterLag(c.lookups, c.m.opts.Store, filter, after, nil, min(cursor.PageBytes, c.Share()))
 	if after == "" {
 		recs = append(recs, c.findStatus(filter)...)
 	}
@@ -49,7 +49,7 @@ func (c *Consumer) Retained(name string) (*store.Record, error) {
 		return nil, err
 	}
 	c.m.opts.Store.Unwatch(name)
-	recs, _, err := c.m.opts.Store.FindRetained(name, "", end, 1)
+	recs, _, err := store.FindRetainedAfterLag(c.lookups, c.m.opts.Store, name, "", end, 1)
 	if err != nil || len(recs) == 0 {
 		return nil, err
 	}

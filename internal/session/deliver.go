@@ -119,7 +119,7 @@ func (out *sender) selectRetainedLocked(rec *store.Record, s *subscription) (d d
 
 // sendQoS0 sends a QoS 0 message, or drops it if the client cannot keep up.
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
-	if out.conn.Congested() || len(out.retained.overtaken) >= maxOvertaken || !out.env.hasRoomFor(rec.Payload, false) {
+	if out.conn.Congested() || !out.retained.hasRoomToNoteLocked(rec) || !out.env.hasRoomFor(rec.Payload, false) {
 		out.drop(rec, drop.Full)
 		return
 	}

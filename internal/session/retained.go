@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -25,7 +26,8 @@ type retainedDelivery struct {
 }
 
 // maxOvertaken limits the number of topics in retainedDelivery.overtaken. At the limit, live QoS 1
-// and 2 messages wait until the replays have finished, and QoS 0 messages are dropped.
+// and 2 messages wait until the replays have finished, and QoS 0 messages that would add a
+// topic are dropped.
 const maxOvertaken = 1024
 
 // wantsReplay reports whether retained messages are sent for the subscription [MQTT-3.3.1-9]
@@ -33,7 +35,7 @@ const maxOvertaken = 1024
 func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 	switch {
 	// shared subscriptions get no retained messages
-	case !rd.env.opts.Capabilities.Retain || s.share != "" || !rd.env.opts.Store.MayHaveRetained():
+	case !rd.env.opts.Capabilities.Retain || s.share != "":
 		return false
 	case s.retainHandling == retainIfNew:
 		return !s.replaces
@@ -46,6 +48,10 @@ func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 // subscription that has taken over the options of s. readyReplay must be called afterwards.
 func (rd *retainedDelivery) requestReplayLocked(s, effective *subscription) {
 	if !rd.wantsReplay(s) {
+		return
+	}
+	effective.replayOmitted = !rd.env.opts.Store.MayHaveRetained()
+	if effective.replayOmitted {
 		return
 	}
 	s.replay, effective.replay = rd.expiry != 0, rd.expiry != 0
@@ -111,7 +117,8 @@ func (rd *retainedDelivery) findLiveStartOfNewQueues(r *replay, recs []store.Rec
 // happens through live delivery or, at QoS 1 and 2, through catch-up, which runs after all replays.
 func (rd *retainedDelivery) arrivesViaLogLocked(r *replay, rec *store.Record) bool {
 	if reaches(rec.Position, r.liveFrom) {
-		return true
+		dropped := len(rd.overtaken) >= maxOvertaken && min(r.sub.QoS, rec.QoS) == 0 && rec.Offset < rd.env.opts.Router.Done(rec.Queue)
+		return !dropped
 	}
 	p := rd.out.cursors.Find(rec.Queue)
 	return p != nil && !p.Live && p.Since == 0 && rec.Offset >= p.Next && min(r.sub.QoS, rec.QoS) > 0 && r.sub.Wants(rec.Position)
@@ -172,10 +179,20 @@ func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	return r
 }
 
+// overtakesLocked reports whether rec replaces a message that a pending replay may send.
+func (rd *retainedDelivery) overtakesLocked(rec *store.Record) bool {
+	return rec.Retain && slices.ContainsFunc(rd.replays, func(r *replay) bool { return topic.Match(r.sub.Filter, rec.Topic) })
+}
+
+// hasRoomToNoteLocked reports whether noteOvertakenLocked would stay within maxOvertaken.
+func (rd *retainedDelivery) hasRoomToNoteLocked(rec *store.Record) bool {
+	return len(rd.overtaken) < maxOvertaken || rd.overtaken[rec.Topic] > 0 || !rd.overtakesLocked(rec)
+}
+
 // noteOvertakenLocked notes that rec is being sent outside of a replay. If rec has RETAIN set, the
 // pending replays must skip the older retained message on the same topic.
 func (rd *retainedDelivery) noteOvertakenLocked(rec *store.Record) {
-	if !rec.Retain || len(rd.replays) == 0 {
+	if len(rd.replays) == 0 || !rd.overtakesLocked(rec) {
 		return
 	}
 	rd.overtaken[strings.Clone(rec.Topic)] = rd.lastReplay
@@ -192,6 +209,10 @@ func (rd *retainedDelivery) replayAll() bool {
 		r, done := rd.replaySome()
 		if r == nil {
 			return done
+		}
+		if r.unverified {
+			rd.verifyLate(r)
+			continue
 		}
 		if r.read {
 			rd.finishReplay(r)
@@ -228,8 +249,8 @@ func (rd *retainedDelivery) replayAll() bool {
 }
 
 // replaySome sends the retained messages that have been read so far. If a replay has sent its whole
-// page, that replay is returned. The result is nil if no replay can continue. done is true if there
-// are no replays left.
+// page, or has a message to verify, that replay is returned. The result is nil if no replay can
+// continue. done is true if there are no replays left.
 func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
@@ -245,11 +266,14 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 			// SUBSCRIBE is still being handled, and its handler schedules the task when it is done
 			return nil, false
 		}
+		rd.extendWaitLocked(r)
 		rd.beginWaitsLocked()
 		if r.isWaitingLocked() {
 			return nil, false
 		}
-		r.sub.sawView = true
+		if r.unverified && !r.sub.Ended {
+			return r, false
+		}
 		if !rd.sendPageLocked(r) {
 			rd.out.awaitRoomLocked()
 			return nil, false

@@ -51,7 +51,7 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 		return
 	}
 	rd.removeReplaysLocked(func(r *replay) bool {
-		return r.late && len(r.recs) > 0 && r.recs[0].Topic == rec.Topic && slices.Contains(begun, r.sub)
+		return r.late && len(r.recs) > 0 && r.lateTopic == rec.Topic && slices.Contains(begun, r.sub)
 	})
 	if len(rd.replays) >= maxLateRetained {
 		rd.drop(rec, drop.Full)
@@ -63,8 +63,11 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	if len(rd.replays) > 0 {
 		rd.overtaken[rec.Topic] = max(rd.overtaken[rec.Topic], outdated)
 	}
+	_, lags := rd.env.opts.Store.(store.RetainedView)
 	for _, s := range begun {
-		before := slices.ContainsFunc(rd.replays, func(r *replay) bool { return r.sub == s && !r.late })
+		before := slices.ContainsFunc(rd.replays, func(r *replay) bool {
+			return r.sub == s && !r.late && (r.lateTopic == "" || r.lateTopic == rec.Topic)
+		})
 		// rec deletes a retained message, which rd.overtaken already keeps from being sent
 		if before && len(rec.Payload) == 0 {
 			continue
@@ -72,6 +75,7 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 		rd.lastReplay++
 		rd.replays = append(rd.replays, &replay{
 			sub: s, number: rd.lastReplay, routed: true, begun: true, read: true, late: !before, recs: []store.Record{*rec},
+			lateTopic: rec.Topic, unverified: lags,
 		})
 	}
 	rd.schedule()

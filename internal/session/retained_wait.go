@@ -1,6 +1,9 @@
 package session
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -9,10 +12,9 @@ import (
 // In a cluster, a replay first waits until the node's view of the retained messages has caught up.
 // The client's task ends meanwhile, and the store schedules it again.
 
-// needsWaitLocked reports whether r depends on the view. A late message does until the view has
-// caught up for its subscription, because a later record may have replaced it long ago.
+// needsWaitLocked reports whether r depends on the view.
 func (r *replay) needsWaitLocked() bool {
-	return r.routed && !r.sub.Ended && (!r.read || (r.late && !r.sub.sawView))
+	return r.routed && !r.sub.Ended && (!r.read || r.unverified)
 }
 
 // beginWaitsLocked starts the waits of all replays at once, so that their times do not add up.
@@ -23,8 +25,16 @@ func (rd *retainedDelivery) beginWaitsLocked() {
 	}
 	for _, r := range rd.replays {
 		if r.wait == nil && r.needsWaitLocked() {
-			r.wait = view.BeginRetainedWait(r.sub.Filter, rd.schedule)
+			r.wait = view.BeginRetainedWait(cmp.Or(r.lateTopic, r.sub.Filter), rd.schedule)
 		}
+	}
+}
+
+// extendWaitLocked repeats the wait of r if QoS 0 messages may have been dropped during it because
+// of maxOvertaken, so that r finds them. It does so only once, because the traffic may never end.
+func (rd *retainedDelivery) extendWaitLocked(r *replay) {
+	if len(rd.overtaken) >= maxOvertaken && !r.begun && !r.extended && r.wait != nil && r.wait.IsOver() {
+		r.wait, r.extended = nil, true
 	}
 }
 
@@ -62,25 +72,48 @@ func (rd *retainedDelivery) findPage(r *replay, maxBytes int) (recs []store.Reco
 	return r.wait.Find(r.after, maxBytes)
 }
 
-// coverLateLocked returns the first replay of s if that will find the late change of a
-// topic, or a newer one, by itself. A lagging view reports its whole backlog as late.
-func (rd *retainedDelivery) coverLateLocked(s *subscription, topic string) *replay {
-	if _, lags := rd.env.opts.Store.(store.RetainedView); !lags || s.sawView {
-		return nil
-	}
-	if i := slices.IndexFunc(rd.replays, func(r *replay) bool { return r.sub == s }); i >= 0 {
-		if r := rd.replays[i]; !r.read && (r.wait == nil || r.wait.Covers(topic)) {
-			return r
-		}
-		return nil
-	}
-	if s.liveFrom == nil { // for example, an earlier connection has had the replay
-		return nil
+// verifyLate discards the late message of r, whose wait is over, if it has been replaced. The
+// client may have received its successor long ago, even on another connection.
+func (rd *retainedDelivery) verifyLate(r *replay) {
+	var current []byte
+	recs, _, err := r.wait.Find("", 1)
+	if len(recs) > 0 {
+		current = recs[0].Payload
 	}
 
-	// SUBSCRIBE omitted the replay, because the store knew of no retained message.
-	r := rd.beginReplayLocked(s)
-	r.routed, r.liveFrom = true, slices.Clip(s.liveFrom)
-	rd.schedule()
-	return r
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	switch {
+	case errors.Is(err, store.ErrPending):
+		r.wait = nil
+	case err != nil:
+		rd.endForStoreLocked(err)
+	case bytes.Equal(current, r.recs[0].Payload):
+		r.unverified = false
+	default:
+		r.unverified, r.recs = false, nil
+	}
+}
+
+// coverLateLocked returns the replay of s that will find the late change of a topic, or a newer
+// one, by itself. It returns nil if there is none. A lagging view reports its whole backlog as
+// late.
+func (rd *retainedDelivery) coverLateLocked(s *subscription, topic string) *replay {
+	if _, lags := rd.env.opts.Store.(store.RetainedView); !lags {
+		return nil
+	}
+	if s.replayOmitted {
+		s.replayOmitted = false
+		r := rd.beginReplayLocked(s)
+		r.routed, r.liveFrom = true, slices.Clip(s.liveFrom)
+		rd.schedule()
+		return r
+	}
+
+	for _, r := range rd.replays {
+		if r.sub == s && !r.begun && (r.wait == nil || r.wait.Covers(topic)) {
+			return r
+		}
+	}
+	return nil
 }

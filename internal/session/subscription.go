@@ -14,7 +14,7 @@ type subscription struct {
 	retainHandling byte
 	replaces       bool // an existing subscription with this filter took over these options
 	replay         bool // store.Subscription.Replay; link.mu guards it
-	sawView        bool // a replay has waited for the view; see retained_wait.go
+	replayOmitted  bool // the store knew of no retained message at SUBSCRIBE; link.mu guards it
 	// the requested start time in Unix milliseconds, or nil; see history.go
 	history *int64
 	// liveFrom holds the positions from which messages are certain to arrive through live delivery.
@@ -116,12 +116,16 @@ type replay struct {
 	begun    bool             // reading has started
 	after    string           // the pagination token for FindRetained
 	read     bool             // the last page has been read
-	late     bool             // a single late message; see retained_late.go
+	late     bool             // a late message that follows the first replay; see retained_late.go
 	recs     []store.Record
 	// the end of the embedded log just before recs was read; used for records without an offset
-	readAt int64
-	// see retained_wait.go; only the client's task changes it, with link.mu held
-	wait store.RetainedWait
+	readAt    int64
+	lateTopic string // the topic, if the replay consists of one late message
+
+	// See retained_wait.go. Only the client's task changes these fields, with link.mu held.
+	wait       store.RetainedWait
+	extended   bool // the wait has been repeated
+	unverified bool // the late message has yet to be compared with the view
 }
 
 // Values of Retain Handling.

@@ -15,12 +15,17 @@ const (
 	// flushTime is how long a takeover waits for a throttled connection. It is well below the time
 	// that another node waits for a session's handoff.
 	flushTime = 400 * time.Millisecond
+	// calmInterval is the time after which a client may publish one retained message without
+	// waiting for the view. It equals the store's longest wait, so pacing allows that rate too.
+	calmInterval = 5 * time.Second
 )
 
 // publishBucket is the state of a client's rate limit.
 type publishBucket struct {
 	limit.Bucket
 	reported bool // whether exceeding it has been logged
+	// when the client last published a retained message while the view was behind
+	pacedAt time.Time
 }
 
 // throttle waits until the rate limit allows a message of the given size. Only the reader goroutine
@@ -60,13 +65,18 @@ func (in *receiver) paceRetained(topic string) error {
 	if !lags || in.phase() != phaseLive || !view.MustPaceRetained(topic) {
 		return nil
 	}
+	b, now := in.bucket.edit(), in.env.opts.Now
+	defer func() { b.pacedAt = now() }()
+	if now().Sub(b.pacedAt) >= calmInterval { // other clients have filled the window
+		return nil
+	}
 	if err := in.flush(); err != nil {
 		return err
 	}
 
 	in.conn.ReadAhead()
 	view.PaceRetained(topic, func() bool {
-		in.throttledUntil.Store(in.env.opts.Now().Add(flushTime).UnixNano())
+		in.throttledUntil.Store(now().Add(flushTime).UnixNano())
 		return in.phase() == phaseLive
 	})
 	return nil

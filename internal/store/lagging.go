@@ -1,5 +1,11 @@
 package store
 
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
 // RetainedView is implemented by a store whose retained messages can lag behind the acknowledged
 // publishes. Retained messages must be enabled.
 type RetainedView interface {
@@ -15,8 +21,8 @@ type RetainedView interface {
 	PaceRetained(topic string, keepWaiting func() bool)
 }
 
-// RetainedWait is the wait of one subscription. Only Find blocks, and the other methods may be
-// called under a lock and from Events.RetainedLate.
+// RetainedWait is the wait of one subscription or lookup. Only Find blocks, and the other methods
+// may be called under a lock and from Events.RetainedLate.
 type RetainedWait interface {
 	// IsOver reports whether the view has caught up, as far as its brokers can be read.
 	IsOver() bool
@@ -28,6 +34,25 @@ type RetainedWait interface {
 	Find(after string, maxBytes int) (recs []Record, next string, err error)
 	// Cancel releases a wait that is no longer needed. It is idempotent.
 	Cancel()
+}
+
+// FindRetainedAfterLag is like Retained.FindRetained, but waits for a lagging view until ctx is
+// done. Retrying would not do, because each attempt waits for a later end of the log.
+func FindRetainedAfterLag(ctx context.Context, s Retained, filter, after string, at []Position, maxBytes int) ([]Record, string, error) {
+	recs, next, err := s.FindRetained(filter, after, at, maxBytes)
+	v, lags := s.(RetainedView)
+	for lags && (errors.Is(err, ErrBehind) || errors.Is(err, ErrPending)) {
+		ready := make(chan struct{})
+		w := v.BeginRetainedWait(filter, func() { close(ready) })
+		select {
+		case <-ready:
+			recs, next, err = w.Find(after, maxBytes)
+		case <-ctx.Done():
+			w.Cancel()
+			return nil, "", fmt.Errorf("%w: %w: %w", ErrUnavailable, ErrBehind, ctx.Err())
+		}
+	}
+	return recs, next, err
 }
 
 // PaceRetained applies the backpressure of s, if it has any, to a caller that is about to append a

@@ -265,7 +265,7 @@ type Retained interface {
 	// The records have Retain set, and have the same positions as when they were passed to the
 	// sink. They may lack their Publisher, which most subscriptions do not need.
 	//
-	// A store that cannot get the current values returns ErrUnavailable. See also RetainedView.
+	// A RetainedView returns ErrBehind if it lags for several seconds. See FindRetainedAfterLag.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
 	// AddPublishers sets the Publisher of records that FindRetained has returned. It may omit the
 	// publisher of a message that has been replaced since.

@@ -135,7 +135,6 @@ func (a *Admin) clearRetained(filter string, expect int) (cleared int, err error
 	}
 	var done clearing
 	err = a.eachRetained(filter, func(page []store.Record) error {
-		store.PaceRetained(a.opts.Store, page[0].Topic)
 		a.clearAll(page, &done)
 		if done.err != nil {
 			return storeError(fmt.Errorf("cleared only %d of %d messages: %w", done.cleared, n, done.err))
@@ -148,6 +147,9 @@ func (a *Admin) clearRetained(filter string, expect int) (cleared int, err error
 
 // clearAll deletes the given retained messages, and waits until done has all results.
 func (a *Admin) clearAll(retained []store.Record, done *clearing) {
+	if len(retained) > 0 { // Topics are spread evenly, so one queue stands for all.
+		store.PaceRetained(a.opts.Store, retained[0].Topic)
+	}
 	done.left.Add(len(retained))
 	for i := range retained {
 		a.opts.Store.Append(&store.Message{Topic: retained[i].Topic, QoS: 1, Retain: true, Origin: topictree.ForgetOrigin}, done, 0)

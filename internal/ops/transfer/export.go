@@ -131,7 +131,7 @@ func (e *exporter) writeRetained() error {
 		e.Store.Unwatch("#")
 	}
 	for after := ""; ; {
-		recs, next, err := e.Store.FindRetained(store.AllRetained, after, end, cursor.PageBytes)
+		recs, next, err := store.FindRetainedAfterLag(e.ctx, e.Store, store.AllRetained, after, end, cursor.PageBytes)
 		err = errors.Join(err, e.Store.AddPublishers(recs), e.ctx.Err())
 		if err != nil {
 			return err

@@ -225,7 +225,7 @@ func (im *importer) readRecord(ctx context.Context, r *exportfile.Reader) error 
 	case rec.Group != nil:
 		im.beginGroup(rec.Group)
 	default:
-		im.workers.Go(func() error { return im.importRetained(rec.Retained) })
+		im.workers.Go(func() error { return im.importRetained(ctx, rec.Retained) })
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (im *importer) endBacklog() {
 	}
 }
 
-func (im *importer) importRetained(r *exportfile.Retained) error {
+func (im *importer) importRetained(ctx context.Context, r *exportfile.Retained) error {
 	m := r.Stored()
 	m.QoS, m.Retain, m.Origin, m.Expires = r.QoS, true, r.Origin, im.clock.toStore(r.Expires)
 	if m.Origin == 0 && r.Client != "" {
@@ -255,7 +255,7 @@ func (im *importer) importRetained(r *exportfile.Retained) error {
 	if im.isRepeated(aRetained, m.Topic) {
 		return nil
 	}
-	reason, err := im.retain(r, m)
+	reason, err := im.retain(ctx, r, m)
 	switch {
 	case errors.Is(err, store.ErrQuota):
 		reason = "there are too many retained messages (maxRetainedTopicNum, maxRetainedBytes)"
@@ -273,7 +273,7 @@ func (im *importer) importRetained(r *exportfile.Retained) error {
 }
 
 // retain stores a retained message, or returns the reason for leaving it out.
-func (im *importer) retain(r *exportfile.Retained, m *store.Message) (reason string, err error) {
+func (im *importer) retain(ctx context.Context, r *exportfile.Retained, m *store.Message) (reason string, err error) {
 	switch {
 	case !im.Retain:
 		return "retained messages are disabled (enableMetaModule)", nil
@@ -282,7 +282,7 @@ func (im *importer) retain(r *exportfile.Retained, m *store.Message) (reason str
 	case !session.Publishable(m.Topic, ""):
 		return reasonReserved, nil
 	}
-	existing, _, err := im.Store.FindRetained(m.Topic, "", nil, 0)
+	existing, _, err := store.FindRetainedAfterLag(ctx, im.Store, m.Topic, "", nil, 0)
 	if len(existing) > 0 || err != nil {
 		return "the topic already has a retained message", err
 	}

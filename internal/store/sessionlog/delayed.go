@@ -63,8 +63,10 @@ func (c *Core) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bool
 		return err
 	}
 	defer done()
-	if !q.Partial && !c.areAllReady() {
-		return fmt.Errorf("%w: the session log is still being read", store.ErrUnavailable)
+	for n := range c.queues {
+		if err := c.checkQueueReady(n); err != nil && !q.Partial {
+			return err
+		}
 	}
 	return view.EachDelayed(c.db, q, func(d *store.Delayed) error {
 		if err := c.resolveSpent(d); err != nil {

@@ -35,12 +35,11 @@ func (v *localView) WholeShare(filter string) (*store.Share, error) {
 // therefore knows all sessions.
 func (c *Core) CheckComplete() error {
 	for q := range c.queues {
-		ready := c.isReady(q)
+		if err := c.checkQueueReady(q); err != nil {
+			return err
+		}
 		if err := c.whyUnavailable(q); err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
-		}
-		if !ready {
-			return fmt.Errorf("the session log is still being read: %w", store.ErrUnavailable)
 		}
 	}
 	return nil

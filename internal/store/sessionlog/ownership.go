@@ -25,7 +25,7 @@ func (w *writer) Connect(ch *store.Change, done func(old *store.Session, err err
 	w.requestOwnership(ch, done)
 }
 
-var errNoSnapshot = errors.New("this node is waiting for a snapshot of the session log")
+var errNoSnapshot = fmt.Errorf("%w: it is waiting for a snapshot of the session log", store.ErrBehind)
 
 func (w *writer) whyUnavailable(q int) error {
 	if w.AwaitsSnapshot(q) {

@@ -100,10 +100,10 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 	defer done()
 	q := g.queueOf(shareName(filter))
 	defer g.queues.lockAll()()
-	me, ready := g.writer.nodeID(q), g.writer.isReady(q)
-	if !ready {
-		return nil, fmt.Errorf("group %.200q: the session log is still being read: %w", filter, store.ErrUnavailable)
+	if err := g.writer.checkQueueReady(q); err != nil {
+		return nil, fmt.Errorf("group %.200q: %w", filter, err)
 	}
+	me := g.writer.nodeID(q)
 	s, err := shareOf(g.view.db, q, filter)
 	if err != nil || s == nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package sessionlog
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -150,14 +151,18 @@ func (w *writer) isReady(q int) bool {
 
 // checkReady must be called after reading a key from the view. It returns an error if the key's
 // queue is being reread, because the view was then incomplete.
-func (w *writer) checkReady(key string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.local[w.queueOf(key)].ready {
-		return fmt.Errorf("%w: the session log is still being read", store.ErrUnavailable)
+func (w *writer) checkReady(key string) error { return w.checkQueueReady(w.queueOf(key)) }
+
+// checkQueueReady returns an error while queue q is being read. It blames this node's lag, unless
+// another cause is known.
+func (w *writer) checkQueueReady(q int) error {
+	if w.isReady(q) {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: %w", store.ErrUnavailable, cmp.Or(w.whyUnavailable(q), errStillReading))
 }
+
+var errStillReading = fmt.Errorf("%w: the session log is still being read", store.ErrBehind)
 
 func (w *writer) areAllReady() bool {
 	w.mu.Lock()

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// lookupTimeout is how long FindRetained waits for the view. Its callers block a request or a
-	// bridge. It exceeds cluster.QueryTimeout, so that a silent broker is reported as such.
+	// lookupTimeout is how long FindRetained waits for a lagging view. It exceeds
+	// cluster.QueryTimeout, after which a silent broker no longer counts as lag.
 	lookupTimeout = 8 * time.Second
 	// barrierTimeout is how long AwaitRetained waits. Nobody is blocked, but its callers pile up.
 	barrierTimeout = time.Minute
@@ -28,18 +28,14 @@ var errBehind = fmt.Errorf("%w: %w with the retained message log", store.ErrUnav
 type waiter struct {
 	l      *Messages
 	filter string
-	// A subscription cannot be given an error, so it goes on without an unreadable queue.
-	isSubscription bool
-	ready          func()
-	rounds         []*round
-	left           atomic.Int32 // rounds that have not ended
+	ready  func()
+	rounds []*round
+	left   atomic.Int32 // rounds that have not ended
 }
 
 // BeginRetainedWait implements store.RetainedView.
 func (l *Messages) BeginRetainedWait(filter string, ready func()) store.RetainedWait {
-	w := &waiter{l: l, filter: filter, isSubscription: true, ready: ready}
-	w.begin()
-	return w
+	return l.beginWait(filter, ready)
 }
 
 // queuesOf returns the queues that may hold topics matching filter.
@@ -51,17 +47,18 @@ func (l *Messages) queuesOf(filter string) []*queue {
 	return l.queues[n : n+1]
 }
 
-func (w *waiter) begin() {
-	queues := w.l.queuesOf(w.filter)
+func (l *Messages) beginWait(filter string, ready func()) *waiter {
+	w, queues := &waiter{l: l, filter: filter, ready: ready}, l.queuesOf(filter)
 	w.left.Store(int32(len(queues)))
 	for _, q := range queues {
-		w.rounds = append(w.rounds, w.l.join(q, w))
+		w.rounds = append(w.rounds, l.join(q, w))
 	}
+	return w
 }
 
-// pass is called when one of the rounds has ended.
+// pass is called when one of the rounds has ended. The waiter goes on without an unreadable queue.
 func (w *waiter) pass(r *round) {
-	if w.isSubscription && errors.Is(r.err, store.ErrUnavailable) {
+	if errors.Is(r.err, store.ErrUnavailable) {
 		w.l.opts.Stats.RetainedUnread.Add(1)
 		if !r.q.Reader.IsFailing() { // The Reader logs its own failure.
 			name := r.q.Current().Name
@@ -96,7 +93,7 @@ func (w *waiter) Find(after string, maxBytes int) (recs []store.Record, next str
 	for _, r := range w.rounds {
 		if r.err == nil {
 			current = append(current, r.q)
-		} else if !w.isSubscription || !errors.Is(r.err, store.ErrUnavailable) {
+		} else if !errors.Is(r.err, store.ErrUnavailable) {
 			return nil, "", r.err
 		}
 	}
@@ -118,8 +115,9 @@ func (l *Messages) findPage(queues []*queue, filter, after string, maxBytes int)
 }
 
 // FindRetained returns the retained messages that match filter; see store.Store. The result
-// includes every message that any node acknowledged before the call for the first page. It fails if
-// a broker cannot be read, or if the view does not catch up within lookupTimeout.
+// includes every message that any node acknowledged before the call for the first page. The
+// exception is a queue that cannot be read, which is counted. It returns store.ErrBehind if the
+// view still lags after lookupTimeout.
 func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxBytes int) (recs []store.Record, next string, err error) {
 	if l == nil {
 		return nil, "", nil
@@ -129,23 +127,32 @@ func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxByt
 		recs, next, err = l.findPage(l.queuesOf(filter), filter, after, maxBytes)
 	}
 
-	timeout := time.After(lookupTimeout)
+	timeout := time.Tick(lookupTimeout)
 	for errors.Is(err, store.ErrPending) {
-		ready := make(chan struct{})
-		w := &waiter{l: l, filter: filter, ready: func() { close(ready) }}
-		w.begin()
-		select {
-		case <-ready:
-			recs, next, err = w.Find(after, maxBytes)
-		case <-timeout:
-			w.Cancel()
-			err = errBehind
-		}
+		recs, next, err = l.waitAndFind(filter, after, maxBytes, timeout)
 	}
 	return recs, next, err
 }
 
-// AwaitRetained waits until the view has every record that was stored before the call.
+func (l *Messages) waitAndFind(filter, after string, maxBytes int, timeout <-chan time.Time) ([]store.Record, string, error) {
+	ready := make(chan struct{})
+	w := l.beginWait(filter, func() { close(ready) })
+	defer w.Cancel()
+	for {
+		select {
+		case <-ready:
+			return w.Find(after, maxBytes)
+		case <-timeout:
+			// A round that waits for its broker has timeouts of its own.
+			if slices.ContainsFunc(w.rounds, (*round).isLagging) {
+				return nil, "", errBehind
+			}
+		}
+	}
+}
+
+// AwaitRetained waits until the view has every record that was stored before the call. Unlike
+// FindRetained, it fails if a broker does not respond.
 func (l *Messages) AwaitRetained() error {
 	if l == nil {
 		return nil

@@ -84,8 +84,8 @@ type Stats struct {
 	// Publishes that failed because their retained record could not be written, although the
 	// message itself was stored.
 	NotRetained atomic.Int64
-	// Times that a new subscription was served without reading a queue of the retained message log
-	// to its end.
+	// Times that a new subscription or a lookup was served without reading a queue of the retained
+	// message log to its end.
 	RetainedUnread atomic.Int64
 	// Retained publishes that waited because the view was behind.
 	RetainedPaced atomic.Int64
@@ -206,14 +206,7 @@ func (l *Messages) RoomToRetain(m *store.Message) error {
 	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 	for _, q := range l.queues {
-		if q.AwaitKnown(ctx) == nil {
-			continue
-		}
-		// The unread records may make room, or show that m only replaces a value. Exceeding the
-		// limit is better than keeping that value. An outage can last, so it does not count.
-		if lag, _ := q.Backlog(); lag > 0 {
-			return nil
-		}
+		_ = q.AwaitKnown(ctx) // After an error, decide based on what has been read so far.
 	}
 	return l.view.CheckQuota(m)
 }

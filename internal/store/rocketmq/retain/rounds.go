@@ -2,10 +2,12 @@ package retain
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -48,7 +50,7 @@ func (l *Messages) join(q *queue, w *waiter) *round {
 		rs.open++
 		l.cluster.Tasks.Go(func() {
 			r.start(previous, delay)
-			r.finish(l.explain(q, r.await()))
+			l.finishRound(r, l.explain(q, r.await()))
 		})
 	}
 	rs.newest.waiters[w] = struct{}{}
@@ -92,9 +94,20 @@ func (r *round) await() error {
 	return r.q.AwaitView(r.ctx, &r.reached)
 }
 
-func (r *round) finish(err error) {
+// isLagging reports whether the view, and not the broker, keeps r from ending.
+func (r *round) isLagging() bool {
+	lag, _ := r.q.Backlog()
+	return r.ctx.Err() == nil && (lag > 0 || errors.Is(r.q.Reader.CatchUpErr(), store.ErrBehind))
+}
+
+func (l *Messages) finishRound(r *round, err error) {
+	abandoned := r.ctx.Err() != nil
 	r.err = err
 	r.cancel()
+	if err != nil && !abandoned {
+		// Next waits for the current transaction, whose late messages the waiters expect to find.
+		l.view.Next(r.q.Number)
+	}
 
 	rs := &r.q.rounds
 	rs.mu.Lock()
