@@ -46,7 +46,7 @@ func main() {
 	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
 	flag.IntVar(&o.divide, "divide", 1, "divide all sizes and the idle time by this number")
 	flag.DurationVar(&o.duration, "duration", time.Minute, "duration of the full-load scenario; fixed-rate scenarios run for a sixth of it")
-	// A starting node skips retained history only once that is about 12 minutes old.
+	// A starting node skips retained history only once that is about 11 minutes old.
 	flag.DurationVar(&o.idle, "idle", 13*time.Minute, "how long the aged cluster is idle before its last measurements")
 	flag.Parse()
 	if err := run(o); err != nil {
