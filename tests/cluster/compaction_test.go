@@ -101,7 +101,7 @@ func retainedCounter(t *testing.T, n *broker.Broker, kind string) (count int) {
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	testutil.Must(t, err)
-	defer resp.Body.Close() //nolint:errcheck // read only
+	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	testutil.Must(t, err)
 

@@ -95,7 +95,7 @@ func TestInterruptedSkipKeepsTheView(t *testing.T) {
 			check(t, err)
 			next, bookmark := n.c.Next(0)
 			check(t, n.c.Seek(0, int64(len(w.log[0]))))
-			return fmt.Sprint(state, next, bookmark)
+			return fmt.Sprint(state, next, string(bookmark))
 		}
 		before := describe()
 
