@@ -126,7 +126,7 @@ func TestPublic(t *testing.T) {
 		tr.IsRaised(RocketMQBrokerUnreachable, "") // a source may use the tracker
 		return []Problem{RocketMQBrokerUnavailable.New("outage")}
 	})
-	expectTexts(t, tr.Public(), "outage", "MemoryShort", "AddressUnavailable", "OpenFileLimitLow", "SlowDisk")
+	expectTexts(t, tr.Public(), "outage", "MemoryShort", "AddressUnavailable", "OpenFileLimitLow", "SlowDisk", "SystemLogLagging")
 }
 
 func TestReport(t *testing.T) {
