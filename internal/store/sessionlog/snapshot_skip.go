@@ -79,9 +79,10 @@ func (qu *queue) considerSkipLocked(k *skip) {
 
 // isSkipCheaperLocked estimates whether a snapshot at the given offset costs less than the records
 // before it. A skip first removes the old sessions, each of which costs about as much as a record.
-// readMu must be held.
+// Its additional reads are not free even if there are no sessions. readMu must be held.
 func (qu *queue) isSkipCheaperLocked(offset int64, density float64) bool {
-	return offset > qu.next && float64(offset-qu.next)*density+hiddenBurst > float64(qu.sessions+qu.loadCostLocked())
+	records := float64(offset-qu.next) * density
+	return records > firstWindow && records+hiddenBurst > float64(qu.sessions+qu.loadCostLocked())
 }
 
 // CancelLookAhead makes Next return the offset and the bookmark of queue q's state again. The
