@@ -45,6 +45,11 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 
 	for {
 		err := c.UpdateTopic(ctx, t)
+		if err == nil && !topic.Reserved(t.Name) && t.isOnlyOnRetired() {
+			// The result must not depend on whether the operator has stopped those brokers yet.
+			err = fmt.Errorf("only retired brokers have topic %q: %w", t.Name, remoting.ErrTopicNotExist)
+		}
+
 		switch {
 		case err == nil && created == nil && c.mayBeInCreation(t):
 			err = fmt.Errorf("topic %q is not on all brokers yet", t.Name)
@@ -151,7 +156,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		lacking []*Broker
 	)
 	ForEachParallel(masters, func(b *Broker) {
-		err := c.CreateTopicOn(ctx, b, topic, queues)
+		err := c.recreateTopicOn(ctx, b, topic, queues) // A retired broker may have the original.
 		mu.Lock()
 		defer mu.Unlock()
 		switch {

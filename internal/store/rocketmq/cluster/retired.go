@@ -95,6 +95,17 @@ func (t *Topic) RouteTo(b *Broker) (queues []*Queue, writable bool) {
 	return nil, false
 }
 
+// isOnlyOnRetired reports whether the topic accepts no messages, and every master in its last route
+// is retired.
+func (t *Topic) isOnlyOnRetired() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	listed := slices.DeleteFunc(slices.Clone(t.hosts), func(h *host) bool { return !h.droppedAt.IsZero() })
+	inService := slices.ContainsFunc(listed, func(h *host) bool { return !h.broker.IsRetired() })
+	return len(listed) > 0 && !inService && len(t.Writable()) == 0
+}
+
 // RequireTopicOn makes sure that a broker has a topic. If the node may not create it, the error
 // names the command that does. The topic gets the attributes that it has on source, which is nil
 // for a system topic.
