@@ -61,13 +61,28 @@ func (st *status) countClient(e *session.Event) {
 // sample takes a snapshot, which is nil during startup, and adds it to the console's history.
 func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
 	s := n.snapshot()
-	// A watchdog can make the calls more frequent. The margin absorbs the jitter of the ticker.
-	if s != nil && now.Sub(st.recorded) >= admin.RecordInterval*49/50 {
-		st.recorded = now
+	if s != nil && st.advanceSchedule(now) {
 		n.console.history.Record(s, now)
 		n.console.history.RecordWaits(n.sessions, now)
 	}
 	return s
+}
+
+// advanceSchedule reports whether the history needs a sample, because a watchdog can make the calls
+// more frequent. The schedule is fixed, so that a late sample does not suppress the next one.
+func (st *status) advanceSchedule(now time.Time) bool {
+	const jitter = admin.RecordInterval / 50
+	if st.recorded.IsZero() {
+		st.recorded = now
+		return true
+	}
+
+	elapsed := (now.Sub(st.recorded) + jitter).Truncate(admin.RecordInterval)
+	if elapsed <= 0 {
+		return false
+	}
+	st.recorded = st.recorded.Add(elapsed)
+	return true
 }
 
 // publishValues passes the current values to the session manager, which publishes them.

@@ -40,6 +40,7 @@ const (
 // Remedies that several checks give.
 const (
 	lookUpReason = "look up the reason in docs/reference/log-messages.md"
+	runDoctor    = "run rocketmqtt doctor to find the cause"
 	keepSession  = "connect with clean start off and a session expiry, so that messages are kept while the client is offline"
 )
 
@@ -69,7 +70,7 @@ func (a *Admin) Explain(name, client string) (*Explanation, error) {
 		checks = append(checks, e.checkTopic, e.checkStore, e.checkReads, e.checkPublishes)
 	}
 	if client != "" {
-		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkClient)
+		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkConsumerSession, e.checkClient)
 	}
 	switch {
 	case client == "":
@@ -154,6 +155,6 @@ func (e *explainer) checkStore() bool {
 		}
 		return true
 	}
-	p := health.Of(err, Problem{Hint: "run rocketmqtt doctor to find the cause"})
+	p := health.Of(err, Problem{Hint: runDoctor})
 	return e.stop("this node is not accepting messages: "+p.Text, p.Hint)
 }

@@ -52,7 +52,8 @@ func (e *explainer) checkClient() bool {
 	if err != nil {
 		return e.explainWithoutStore("failed to look up the client: " + err.Error())
 	}
-	if one.State == Elsewhere && e.a.opts.Ready() != nil {
+	// A client that keeps trying to connect here is unlikely to be connected to another node.
+	if one.State == Elsewhere && (e.a.opts.Ready() != nil || e.a.opts.History.refusals.isLasting(refusedConnect, e.id, e.now)) {
 		return e.explainWithoutStore("the client was last known to be on another node, but this node's view may be out of date")
 	}
 	e.client = one

@@ -114,6 +114,17 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 	return &own
 }
 
+// checkConsumerSession checks whether the client is a bridge or webhook that cannot open its
+// session. It would otherwise look like a device that is offline.
+func (e *explainer) checkConsumerSession() bool {
+	for _, b := range e.a.Bridges() {
+		if b.Session == e.id && b.State == "disconnected" && e.a.opts.Sessions.Client(e.id) == nil {
+			return e.stop(fmt.Sprintf("bridge %s is waiting for its session: %s", b.Name, b.Error), runDoctor)
+		}
+	}
+	return true
+}
+
 // checkConsumers looks for a bridge or webhook whose last attempt has failed. Like its problem,
 // this does not wait for a message to become overdue.
 func (e *explainer) checkConsumers() bool {

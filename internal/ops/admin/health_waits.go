@@ -146,7 +146,7 @@ func (t *trackedWait) subject() string {
 		return fmt.Sprintf("group %q", truncate(t.Group))
 	case kind == store.KindProgram:
 		return fmt.Sprintf("the program's subscription %q", truncate(strings.TrimPrefix(name, store.ProgramPrefix)))
-	case t.Holdup != nil:
+	case kind.IsConsumer():
 		return "bridge " + name
 	}
 	return fmt.Sprintf("client %q", truncate(t.name))
