@@ -60,6 +60,8 @@ type importer struct {
 	messages []message // by ID, starting with 1
 	backlogs int       // how many have been begun
 	current  *backlog  // receives the next Pending records; nil if they are skipped
+	// the sessions that wait for importPostponed, at most MaxSessions
+	postponed []*backlog
 	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
 	delayedRecords int
 	delayedUsed    delayed.Limits
@@ -155,6 +157,9 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		}
 		return nil, err
 	}
+	if err := im.importPostponed(ctx); err != nil {
+		return nil, err
+	}
 	if err := im.importDelayed(ctx); err != nil {
 		return nil, err
 	}
@@ -236,6 +241,9 @@ func (im *importer) endBacklog() {
 	im.current = nil
 	switch {
 	case b == nil:
+	case b.session != nil && awaitsRetained(b.session) && int64(len(im.postponed)) < im.MaxSessions:
+		im.workers.Go(b.wait)
+		im.postponed = append(im.postponed, b)
 	case b.session != nil:
 		im.workers.Go(func() error { return im.importSession(b) })
 	default:

@@ -2,11 +2,14 @@ package transfer
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -88,6 +91,26 @@ func (im *importer) importSession(b *backlog) error {
 		return fmt.Errorf("session %.200q: %w", b.owner, err)
 	}
 	return w.finish()
+}
+
+func awaitsRetained(s *exportfile.Session) bool {
+	return slices.ContainsFunc(s.Subscriptions, func(sub exportfile.Subscription) bool { return sub.RetainedPending })
+}
+
+// importPostponed writes the sessions that have yet to receive retained messages. They must begin
+// after those messages, or they would expect them from the log, which does not deliver them.
+func (im *importer) importPostponed(parent context.Context) error {
+	workers, ctx := errgroup.WithContext(parent)
+	workers.SetLimit(importWorkers)
+	for _, b := range im.postponed {
+		workers.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return im.importSession(b)
+		})
+	}
+	return workers.Wait()
 }
 
 // admit reports whether there is room for another session, and counts it if so.
