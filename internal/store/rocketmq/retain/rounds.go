@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -71,7 +72,7 @@ func (r *round) start(previous *round, delay time.Duration) {
 		select {
 		case <-previous.ctx.Done():
 		case <-r.ctx.Done():
-		case <-time.After(delay):
+		case <-syncutil.After(delay):
 		}
 	}
 
