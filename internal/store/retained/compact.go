@@ -65,7 +65,7 @@ type survey struct {
 	needed []volume // by span
 }
 
-// PlanCompaction chooses new starting points for those of the given queues that benefit. The view
+// PlanCompaction chooses new starting points for the given queues, where that pays off. The view
 // must include all their records that had been stored at the time now.
 func (v *View) PlanCompaction(queues []int, now time.Duration) (*Compaction, error) {
 	surveys := map[int]*survey{}

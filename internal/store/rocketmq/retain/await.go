@@ -161,11 +161,7 @@ func (l *Messages) AwaitRetained() error {
 	defer cancel()
 
 	errs := make([]error, len(l.queues))
-	var all sync.WaitGroup
-	for i, q := range l.queues {
-		all.Go(func() { errs[i] = l.explain(q, q.AwaitView(ctx, nil)) })
-	}
-	all.Wait()
+	l.forEachQueue(func(q *queue) { errs[q.Number] = l.explain(q, q.AwaitView(ctx, nil)) })
 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return errBehind
@@ -182,4 +178,14 @@ func (l *Messages) explain(q *queue, err error) error {
 		return store.ErrClosed
 	}
 	return fmt.Errorf("%w: cannot read the retained message log on broker %s: %w", store.ErrUnavailable, q.Current().Name.Broker, err)
+}
+
+// forEachQueue calls f for all queues at once, and waits for the calls. With the limit of
+// cluster.ForEachParallel, the queues of one silent broker would delay all others.
+func (l *Messages) forEachQueue(f func(*queue)) {
+	var all sync.WaitGroup
+	for _, q := range l.queues {
+		all.Go(func() { f(q) })
+	}
+	all.Wait()
 }

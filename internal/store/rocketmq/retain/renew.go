@@ -60,11 +60,7 @@ func (l *Messages) catchUp() (isCurrent []bool) {
 	defer cancel()
 
 	isCurrent = make([]bool, len(l.queues))
-	var all sync.WaitGroup
-	for i, q := range l.queues {
-		all.Go(func() { isCurrent[i] = q.Reader.CatchUpErr() == nil && q.AwaitView(ctx, nil) == nil })
-	}
-	all.Wait()
+	l.forEachQueue(func(q *queue) { isCurrent[q.Number] = q.Reader.CatchUpErr() == nil && q.AwaitView(ctx, nil) == nil })
 	return isCurrent
 }
 

@@ -39,7 +39,7 @@ func (q *Queue) AwaitView(ctx context.Context, reached *atomic.Bool) error {
 		if err := q.Reader.readFailure(); err != nil {
 			return err
 		}
-		err := q.AwaitEnd(ctx, func(ctx context.Context, end int64) error { return q.awaitOffset(ctx, end, reached) })
+		err := q.awaitEnd(ctx, func(ctx context.Context, end int64) error { return q.awaitOffset(ctx, end, reached) })
 		if !errors.Is(err, errEndChanged) {
 			return err
 		}

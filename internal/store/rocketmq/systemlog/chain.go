@@ -158,9 +158,9 @@ func (l *Log) logOf(name cluster.QueueName) *logical.Log {
 	return l.opts.Logs.LogOf(q)
 }
 
-// AwaitEnd calls wait with the current end of q, as an offset of the view. It starts over if q
+// awaitEnd calls wait with the current end of q, as an offset of the view. It starts over if q
 // turns out to have moved, because the end of a sealed segment means nothing.
-func (q *Queue) AwaitEnd(ctx context.Context, wait func(ctx context.Context, end int64) error) error {
+func (q *Queue) awaitEnd(ctx context.Context, wait func(ctx context.Context, end int64) error) error {
 	done := q.Reader.Hurry()
 	defer done()
 

@@ -32,7 +32,7 @@ type pullLimit struct {
 }
 
 // Hurry keeps the Reader from pausing until done is called, and ends a pause that has begun. Code
-// that waits for the records of other nodes must call it, unless it uses Queue.AwaitEnd. This
+// that waits for the records of other nodes must call it, unless it uses Queue.AwaitView. This
 // node's own records are always read back without a pause.
 func (r *Reader) Hurry() (done func()) {
 	r.limit.waiters.Add(1)
