@@ -55,6 +55,7 @@ func NewClient(c *config.Config, problems *health.Tracker, dial dialFunc) (*remo
 		Dial:          dial,
 		TLS:           tls,
 		Refused:       func(e *remoting.ResponseError) { cluster.ObserveError(problems, e) },
+		QuietTopic:    registry.Prefix(c.Cluster.SystemTopicPrefix).Nodes(),
 		// All nodes should find a restarted broker at about the same time; see nodeTimeout.
 		BackoffMax: cluster.MaxBackoff,
 		Credentials: remoting.Credentials{

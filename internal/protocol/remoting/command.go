@@ -44,6 +44,16 @@ func (c *command) boolean(name string, v bool) {
 	}
 }
 
+// hasTopic reports whether the request is about the given topic.
+func (c *command) hasTopic(topic string) bool {
+	for i := range c.fields[:c.n] {
+		if f := &c.fields[i]; f.name == "topic" || f.name == "b" { // Sends have short field names.
+			return f.text == topic
+		}
+	}
+	return false
+}
+
 // maxDigits is the maximum length of an int64 in decimal.
 const maxDigits = 20
 

@@ -32,6 +32,8 @@ type Options struct {
 	// Refused, if set, is called for each error response, before the request's own callback. It
 	// must not block.
 	Refused func(*ResponseError)
+	// QuietTopic is a topic whose error responses are not passed to Refused. It may be empty.
+	QuietTopic string
 
 	// MaxFrame is the maximum size of a request or response in bytes, excluding the 4-byte length.
 	// The default is 16 MiB + 64 KiB.

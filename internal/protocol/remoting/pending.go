@@ -19,6 +19,7 @@ type pending struct {
 
 	code     int32 // request code
 	isPing   bool
+	isQuiet  bool // see Options.QuietTopic
 	deadline time.Time
 	queuedAt time.Time // when the request was queued
 	start    uint64    // position of the request's frame in the connection's outgoing stream
@@ -88,7 +89,7 @@ func (p *pending) reportRefusal(c *conn, err error) error {
 	var e *ResponseError
 	if errors.As(err, &e) {
 		e.Request = p.code
-		if c.opts.Refused != nil {
+		if c.opts.Refused != nil && !p.isQuiet {
 			c.opts.Refused(e)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/channel"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
@@ -51,6 +52,9 @@ func Open(o Options) (*Store, error) {
 		s.stop()
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
+	s.channel = channel.Start(channel.Options{
+		Cluster: s.cluster, IDs: ids, Topic: o.Prefix.Nodes(), RouteInterval: o.RouteInterval, Skipped: &s.stats.NotRegistered,
+	})
 	s.retirer.Start(retire.Views{SystemLogs: s.systemLogs, Sessions: s.SessionLog(), Retained: s.Messages})
 	o.Problems.AddSource(health.RocketMQ, s.outages)
 	o.Problems.AddSource(health.RocketMQ, s.retirer.Problems)
@@ -82,7 +86,7 @@ func (s *Store) build() {
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
 		NeverFailOver: o.NeverFailOver, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
-		RegistryTopic: o.Prefix.Registry(), Group: o.Group,
+		RegistryTopic: o.Prefix.Registry(), OptionalTopic: o.Prefix.Nodes(), Group: o.Group,
 		QueuesOf:         func(topic string) int32 { return cmp.Or(s.registry.QueuesOfSuccessor(topic), o.queuesOf(topic)) },
 		RouteChanged:     func(topic string) { s.source.RouteChanged(topic) },
 		ClientTopics:     func() []string { return s.registry.PublishedTopics() },
@@ -291,6 +295,9 @@ func (s *Store) stop() {
 // Java returns the component that handles coexistence with Java proxies and the migration of their
 // clients.
 func (s *Store) Java() *java.Proxies { return s.java }
+
+// Channel returns the channel to the other nodes.
+func (s *Store) Channel() store.Channel { return s.channel }
 
 // Stats returns the store's live counters.
 func (s *Store) Stats() *Stats { return &s.stats }

@@ -33,7 +33,7 @@ func (o *Options) requiredTopics() []string {
 // queuesOf returns the number of queues per broker for a new topic.
 func (o *Options) queuesOf(topic string) int32 {
 	switch topic {
-	case o.Prefix.Registry(), o.Prefix.Users():
+	case o.Prefix.Registry(), o.Prefix.Users(), o.Prefix.Nodes():
 		return 1
 	case o.Prefix.Sessions(), o.Prefix.Retained():
 		return registry.LogQueuesPerBroker

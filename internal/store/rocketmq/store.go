@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/channel"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
@@ -42,6 +43,7 @@ type Store struct {
 	retirer    *retire.Retirer      // takes brokers out of service
 	bans       *notes.Keeper        // nil without Options.Bans
 	users      *userlist.Replicator // nil without Options.Users
+	channel    *channel.Channel     // carries frames between the nodes
 	losses     losses               // data losses that have been logged
 	barriers   barriers             // the callers of AfterDelivery
 

@@ -66,6 +66,10 @@ type Options struct {
 	DefaultTopic string
 	// RegistryTopic is a topic that every broker has.
 	RegistryTopic string
+	// OptionalTopic is a topic that clients do not depend on. Its user reports its failures, so the
+	// Cluster neither logs nor counts them. The judges do not hear of its requests at all, because
+	// a success could hide the failures of other topics.
+	OptionalTopic string
 	// Group is the consumer group of all pulls. If it is empty, PullGroup is used.
 	Group string
 	// ProbeTopic is the topic that health checks query to see whether a broker responds.
@@ -121,6 +125,8 @@ func New(o Options) *Cluster {
 	}
 	return c
 }
+
+func (c *Cluster) isOptional(topic string) bool { return topic == c.opts.OptionalTopic }
 
 // BeforeWait calls Options.BeforeWait. It must be called before a publish blocks, because the
 // publishing goroutine may be running an event loop.

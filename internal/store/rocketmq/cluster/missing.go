@@ -54,8 +54,10 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 			return
 		}
 
-		c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
-			"hint", "create it on that broker with mqadmin updateTopic")
+		if !c.isOptional(q.Name.Topic) {
+			c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
+				"hint", "create it on that broker with mqadmin updateTopic")
+		}
 		if IsDenied(err) {
 			syncutil.Sleep(c.Context, deniedBackoff)
 		}

@@ -87,7 +87,9 @@ func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, 
 		case hold == 0: // A long poll is simply repeated.
 			err = checkReadable(addr, offset, &res)
 		}
-		q.Broker.noteResult(reads, err)
+		if !c.isOptional(q.Name.Topic) {
+			q.Broker.noteResult(reads, err)
+		}
 		answered(res, err)
 	})
 }
@@ -146,7 +148,9 @@ func (c *Cluster) ReadError(q *Queue, err error) error {
 		return store.ErrClosed
 	}
 	c.RestoreIfMissing(q, err)
-	q.Broker.NoteFailure(err)
+	if !c.isOptional(q.Name.Topic) {
+		q.Broker.NoteFailure(err)
+	}
 	return q.unavailable(err)
 }
 

@@ -75,7 +75,7 @@ func (c *Cluster) refreshOnce() {
 		if gaveUp.Load() || c.Context.Err() != nil {
 			return
 		}
-		if err := c.refreshTopic(c.Context, topic); err != nil {
+		if err := c.refreshTopic(c.Context, topic); err != nil && !c.isOptional(topic) {
 			failed.Store(true)
 			gaveUp.Store(gaveUp.Load() || IsUnreachable(err))
 			c.LogRefreshFailure(err)

@@ -168,7 +168,9 @@ func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool
 		// An empty route adds no queues, so it cannot fail.
 		_, _ = c.applyRouteLocked(t, remoting.Route{})
 	default:
-		c.stats.RouteErrors.Add(1)
+		if !c.isOptional(t.Name) {
+			c.stats.RouteErrors.Add(1)
+		}
 		if ctx.Err() != nil {
 			// Only this caller's context expired, so the error must not be shared with other
 			// callers.

@@ -52,8 +52,11 @@ func (b *Broker) writeTimeout() time.Duration {
 // Write sends r to b, and passes the result to NoteWrite and then to done. It does not block. The
 // outboxes use PrepareWrite and NoteWrite directly, to avoid an allocation.
 func (c *Cluster) Write(b *Broker, r *remoting.SendRequest, done func(remoting.SendResult, error)) {
+	isJudged := !c.isOptional(r.Topic)
 	noted := func(res remoting.SendResult, err error) {
-		c.NoteWrite(b, res.Status, err)
+		if isJudged {
+			c.NoteWrite(b, res.Status, err)
+		}
 		done(res, err)
 	}
 	if addr, err := b.LiveAddr(); err != nil {

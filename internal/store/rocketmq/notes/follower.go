@@ -14,6 +14,8 @@ import (
 const (
 	// retryDelay keeps a long poll that fails at once from being repeated in a tight loop.
 	retryDelay = time.Second
+	// maxRefusedDelay limits the backoff of a follower that a broker keeps refusing.
+	maxRefusedDelay = 10 * time.Second
 	// readBackTimeout limits the wait for a written note. A broker needs about a millisecond.
 	readBackTimeout = time.Second
 )
@@ -91,13 +93,26 @@ func (f *Follower) pollPeriodically() {
 
 func (f *Follower) pollContinuously() {
 	for ctx := f.topic.cluster.Context; ctx.Err() == nil; {
-		f.longPoll(ctx)
+		if f.topic.opts.SkipHistory && f.wasInterrupted() {
+			f.readRound(ctx)
+		} else {
+			f.longPoll(ctx)
+		}
 
 		// A long poll would not show that the broker is back until it has a new note.
-		for f.IsFailing() && syncutil.Sleep(ctx, retryDelay) {
+		for delay := retryDelay; f.IsFailing() && syncutil.Sleep(ctx, delay); delay = f.delayAfter(delay) {
 			f.readRound(ctx)
 		}
 	}
+}
+
+// delayAfter returns the delay before the next retry. A node can run for months without the right
+// to read a topic whose notes it may skip, so those retries slow down.
+func (f *Follower) delayAfter(last time.Duration) time.Duration {
+	if f.topic.opts.SkipHistory && cluster.IsDenied(f.Err()) {
+		return min(2*last, maxRefusedDelay)
+	}
+	return retryDelay
 }
 
 // longPoll sends one long poll, and reads the rounds that are requested while the broker holds it.

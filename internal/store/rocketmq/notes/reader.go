@@ -28,7 +28,7 @@ type reader struct {
 	topic *Topic
 	q     *cluster.Queue
 	position
-	verifiedAt time.Time // when the broker was last asked for the message before next
+	verifiedAt time.Time // when the position was last found to be valid
 }
 
 // position is how far a reader has read.
@@ -73,6 +73,10 @@ func (r *reader) readUnlessEmpty(ctx context.Context) error {
 
 // readToEnd reads at least up to the offset at which the queue ended when it was called.
 func (r *reader) readToEnd(ctx context.Context) error {
+	if r.topic.opts.SkipHistory && r.wasInterrupted() {
+		return r.skipToEnd(ctx)
+	}
+
 	res, err := r.pull(ctx, r.next, cluster.MaxPullMessages)
 	if err != nil {
 		return err
@@ -83,6 +87,10 @@ func (r *reader) readToEnd(ctx context.Context) error {
 // resume takes the response to a pull at r.next, and reads up to the end that it reports. It starts
 // over if the queue was truncated or replaced.
 func (r *reader) resume(ctx context.Context, res remoting.PullResult) error {
+	if r.topic.opts.SkipHistory {
+		return r.resumeOrSkip(ctx, res)
+	}
+
 	intact, err := r.verify(ctx, &res)
 	if err != nil {
 		return err

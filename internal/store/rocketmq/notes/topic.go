@@ -1,6 +1,6 @@
 // Package notes reads and writes notes, the small tagged records that nodes store for each other in
-// a system topic with a queue on every broker. The registry is such a topic, and the users have
-// another.
+// a system topic with a queue on every broker. The registry is such a topic, and the users and the
+// channel between the nodes each have another.
 //
 // Each queue stands on its own: it may be unreachable, lack notes that the others have, or lose
 // them. Nodes therefore follow all queues, and a Keeper writes whatever a queue lacks of a list.
@@ -46,6 +46,9 @@ type Options struct {
 	// AfterRead, if set, is called by the follower of q after each attempt to read to the end.
 	AfterRead func(q *cluster.Queue, err error)
 
+	// SkipHistory is for notes that matter only for a moment. A follower starts at the end of its
+	// queue, and skips to the end after any interruption. OnLost and Keep do not apply.
+	SkipHistory bool
 	// TrustWrites is for a topic whose writers may rely on a note without having read it back, so
 	// that it keeps working while reads fail. A broker that restarts can lose such a note and still
 	// have all that were read, so a queue is treated as lost after each reconnect.
@@ -66,13 +69,19 @@ type Topic struct {
 	onLost   []func(*cluster.Queue)
 	keepers  []*Keeper
 
-	followers cluster.Table[Follower]       // by queue
-	deniedAt  map[*cluster.Broker]time.Time // used only by Extend
+	followers cluster.Table[Follower]    // by queue
+	denials   map[*cluster.Broker]denial // belongs to the goroutine that calls Extend
+}
+
+// denial is a broker's refusal to create the topic.
+type denial struct {
+	at  time.Time
+	err error
 }
 
 // New returns a Topic, without contacting RocketMQ.
 func New(o Options) *Topic {
-	return &Topic{opts: o, cluster: o.Cluster, handlers: map[string]func(Note) bool{}, deniedAt: map[*cluster.Broker]time.Time{}}
+	return &Topic{opts: o, cluster: o.Cluster, handlers: map[string]func(Note) bool{}, denials: map[*cluster.Broker]denial{}}
 }
 
 // OnNote sets the handler for all notes with a tag, including this node's own. The handler returns
@@ -109,19 +118,24 @@ func (t *Topic) LiveQueues() (queues []*cluster.Queue) {
 // periodically by one goroutine, so it leaves failures to the next call.
 func (t *Topic) Extend(ctx context.Context, brokers []*cluster.Broker) {
 	for _, b := range brokers {
-		deniedAt, denied := t.deniedAt[b]
-		if t.QueueOn(b) != nil || (denied && time.Since(deniedAt) < t.opts.DeniedBackoff) {
+		last, denied := t.denials[b]
+		if t.QueueOn(b) != nil || (denied && time.Since(last.at) < t.opts.DeniedBackoff) {
 			continue
 		}
 
 		switch err := t.cluster.CreateTopicOn(ctx, b, t.opts.Name, 1); {
 		case err == nil:
+			delete(t.denials, b)
 			_, _ = t.cluster.FetchTopic(ctx, t.opts.Name)
 		case cluster.IsDenied(err):
-			t.deniedAt[b] = time.Now()
+			t.denials[b] = denial{time.Now(), err}
 		}
 	}
 }
+
+// Denial returns the error with which b has refused to create the topic, or nil. Only the goroutine
+// that calls Extend may call it.
+func (t *Topic) Denial(b *cluster.Broker) error { return t.denials[b].err }
 
 // Write stores a note in one queue, and returns its broker offset.
 func (t *Topic) Write(ctx context.Context, q *cluster.Queue, tag string, body []byte) (offset int64, err error) {

@@ -22,3 +22,6 @@ func (p Prefix) Retained() string { return string(p) + "RETAINED" }
 
 // Users returns the name of the topic that holds the list of users.
 func (p Prefix) Users() string { return string(p) + "USERS" }
+
+// Nodes returns the name of the topic through which nodes announce themselves and ask each other.
+func (p Prefix) Nodes() string { return string(p) + "NODES" }

@@ -122,6 +122,9 @@ func (f *FakeCluster) Remove(b *FakeBroker) {
 func (f *FakeCluster) handle(r *remotingtest.Request) {
 	f.Mu.Lock()
 	queues := f.Topics[r.Fields["topic"]]
+	if queues == 0 && r.Fields["topic"] == nodesTopic {
+		queues = min(1, f.Topics[systemPrefix+"TOPIC"])
+	}
 	kv, err := json.Marshal(map[string]any{"table": f.KV})
 	listSystem := f.ListSystem
 	none := f.KV == nil || err != nil

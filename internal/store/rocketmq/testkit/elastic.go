@@ -45,7 +45,7 @@ func StartElasticCluster(t *testing.T, brokers ...string) *ElasticCluster {
 	m.host = m.Net.NewHost()
 	m.NameServer = remotingtest.Start(m, m.serveRoute)
 	for _, name := range brokers {
-		m.Add(name).Topics = map[string]int{"t": 1, "MQTT_SYS_TOPIC": 1, "MQTT_SYS_SESSION": 1, "MQTT_SYS_RETAINED": 1}
+		m.Add(name).Topics = map[string]int{"t": 1, "MQTT_SYS_TOPIC": 1, "MQTT_SYS_SESSION": 1, "MQTT_SYS_RETAINED": 1, nodesTopic: 1}
 	}
 	return m
 }

@@ -13,12 +13,14 @@ import (
 const (
 	systemPrefix = "MQTT_SYS_"
 	sessionTopic = systemPrefix + "SESSION"
+	nodesTopic   = systemPrefix + "NODES"
 )
 
 // SystemBroker stores the system topics of a FakeCluster, each of which has one queue. It is
 // separate from the other brokers, so that the session log keeps working when a test stops them or
 // scripts their responses. The name server lists it only in the routes of the system topics,
-// except for any that a test has added to FakeCluster.Topics.
+// except for any that a test has added to FakeCluster.Topics. The channel's topic is on the same
+// brokers as the registry.
 type SystemBroker struct {
 	broker *FakeBroker
 	pulls  map[string]int // by topic; guarded by broker.Mu
