@@ -7,6 +7,7 @@ type Caller struct {
 	Name string // empty if no login was required
 	Role Role
 	From string // the IP address, or "this machine" for the Unix socket
+	Via  string // the name of the node that passed the request on, if any
 }
 
 type callerKey struct{}

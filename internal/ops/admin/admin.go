@@ -102,6 +102,8 @@ type Options struct {
 	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
 	// node.
 	PeerID func() uint64
+	// Channel reaches the other nodes. It is nil on a standalone node.
+	Channel store.Channel
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.
@@ -131,6 +133,7 @@ type Admin struct {
 
 	overdue atomic.Int64 // see maxOverdue
 
+	cluster  Cluster
 	listings clientListings
 	watches  watches
 	merger   retainedMerger
@@ -147,12 +150,14 @@ func New(o Options) *Admin {
 	a.reserved.clients = map[string]map[string]bool{}
 	a.addProblemSources()
 	a.startPurging()
+	a.cluster.start(a)
 	return a
 }
 
 // Close stops all topic watches, requests and purges. It must be called before the router and the
 // store are closed.
 func (a *Admin) Close() {
+	a.cluster.Close()
 	a.opts.Problems.Close()
 	a.purger.cancel()
 	a.replies.close()

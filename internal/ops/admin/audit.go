@@ -18,7 +18,12 @@ func (a *Admin) audit(ctx context.Context, action, about string, err error) {
 	}
 
 	who := operator.CallerOf(ctx)
-	a.opts.Log.Info("operator", "action", action, "about", about, "who", who.Name, "from", who.From, "result", result)
+	fields := []any{"action", action, "about", about, "who", who.Name, "from", who.From, "result", result}
+	if who.Via != "" {
+		fields = append(fields, "via", who.Via)
+		who.From += " via " + who.Via
+	}
+	a.opts.Log.Info("operator", fields...)
 	a.opts.History.RecordAction(Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})
 }
 

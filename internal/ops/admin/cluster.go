@@ -1,0 +1,42 @@
+package admin
+
+import "github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
+
+// Cluster answers for all nodes, by running the methods of Admin on the nodes that know the answer.
+// A standalone broker is a cluster of one, whose results have no NodeCoverage. Cluster is safe for
+// concurrent use.
+type Cluster struct {
+	local    *Admin
+	exchange *peers.Exchange // nil without Options.Channel
+	roster   roster
+}
+
+// Cluster returns the view of all nodes.
+func (a *Admin) Cluster() *Cluster { return &a.cluster }
+
+// IsStandalone reports whether there can be no other nodes.
+func (c *Cluster) IsStandalone() bool { return c.local.opts.Peers == nil }
+
+func (c *Cluster) start(a *Admin) {
+	c.local = a
+	if a.opts.Channel == nil {
+		return
+	}
+
+	served := map[string]peers.Operation{}
+	for _, op := range remoteOperations() {
+		op.addTo(served, a)
+	}
+	c.exchange = peers.New(peers.Options{
+		Channel: a.opts.Channel, Name: a.opts.Node, Self: a.opts.PeerID, Operations: served,
+		Status: func() any { return c.status() }, Heard: c.hear,
+	})
+	c.exchange.Start()
+}
+
+// Close stops announcing this node and answering the others. It is idempotent.
+func (c *Cluster) Close() {
+	if c.exchange != nil {
+		c.exchange.Close()
+	}
+}

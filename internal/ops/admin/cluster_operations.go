@@ -1,0 +1,15 @@
+package admin
+
+// remoteOperations lists all that another node can ask of this one. Their names, inputs and outputs
+// are a format that consecutive releases share, and must hold neither payloads nor secrets.
+func remoteOperations() []remoteOperation {
+	return []remoteOperation{
+		// One client
+
+		// Lists
+
+		// Events, traces and the node itself
+
+		// Settings
+	}
+}
