@@ -90,7 +90,7 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	defer a.Close()
 	a.Timeout = time.Duration(c.Timeout)
-	err = c.command.Execute(ctx, &ctl.Env{
+	err = ctl.Run(ctx, c.command, &ctl.Env{
 		API: a, JSON: c.JSON, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Interactive: onTerminal(os.Stdin),
 		Terminal: onTerminal(stdout), ReadPassword: func() (string, error) { return readPassword(os.Stdin, stderr) },
 	})

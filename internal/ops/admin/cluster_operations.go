@@ -9,6 +9,7 @@ func remoteOperations() []remoteOperation {
 		// Lists
 
 		// Events, traces and the node itself
+		opEvents,
 
 		// Settings
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"strings"
 	"sync"
@@ -14,7 +15,7 @@ import (
 
 // Event records something that happened to a client, or an operator's action.
 type Event struct {
-	ID      int64     `json:"id" doc:"Increases by one with each event on this node."`
+	ID      int64     `json:"id" doc:"Increases by one with each event on its node."`
 	Time    time.Time `json:"time" doc:"When the event occurred."`
 	What    string    `json:"what" doc:"The kind of event: disconnected, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
 	Client  string    `json:"client,omitempty" doc:"The client ID, cut at 256 bytes."`
@@ -29,6 +30,9 @@ type Event struct {
 
 	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`
 	Last  *time.Time `json:"last,omitempty" doc:"The time of the last occurrence, if there are several."`
+
+	NodeID   string `json:"nodeId,omitempty" doc:"The ID of the node that recorded the event. Absent on a standalone broker."`
+	NodeName string `json:"nodeName,omitempty" doc:"The name of that node."`
 
 	peer    netip.AddrPort  // formatted into Address on demand
 	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
@@ -55,6 +59,9 @@ const (
 // refusals cannot evict the disconnects.
 type events struct {
 	now func() time.Time
+	// run identifies this sequence of event IDs. The node's ID cannot, because it also changes when
+	// the node rejoins its cluster.
+	run uint64
 
 	mu          sync.Mutex
 	last        int64 // the ID of the newest event
@@ -77,7 +84,7 @@ type repetition struct {
 
 func newEvents() *events {
 	return &events{
-		now: time.Now, repeated: map[repetition]int64{},
+		now: time.Now, run: rand.Uint64(), repeated: map[repetition]int64{},
 		disconnects: eventRing{capacity: maxDisconnects},
 		refusals:    eventRing{capacity: maxRefusals},
 		actions:     eventRing{capacity: maxActions},

@@ -2,23 +2,30 @@ package admin
 
 import (
 	"iter"
+	"slices"
 	"strings"
 )
 
 // EventPage is one page of events, newest first.
 type EventPage struct {
 	Events []Event `json:"events" doc:"The matching events, newest first."`
-	Next   int64   `json:"next,omitempty" doc:"Pass this as before to get older events. Absent on the last page."`
+	Next   int64   `json:"next,omitempty" doc:"Pass this as before to get older events. Absent on the last page, and if several nodes are selected."`
+
+	Older     string        `json:"older,omitempty" doc:"Pass this as older to any node to get older events. Absent on the last page, and on a standalone broker. A page can be shorter than the limit although more follow."`
+	Newer     string        `json:"newer,omitempty" doc:"Pass this as newer to any node to get the events that follow. Absent in response to older, and on a standalone broker."`
+	More      bool          `json:"more,omitempty" doc:"In response to newer: further events are already waiting."`
+	Discarded int64         `json:"discarded,omitempty" doc:"In response to newer without a filter: the number of events that the nodes discarded before they were listed."`
+	Coverage  *NodeCoverage `json:"coverage,omitempty" doc:"The nodes that the page covers. Absent on a standalone broker."`
 }
 
 // EventQuery selects events. An empty field matches every event.
 type EventQuery struct {
-	Client  string
-	Address string // a prefix
-	What    string // a substring, so "refused" also finds "client refused"
-	Before  int64  // only IDs below this one; 0 starts at the newest
-	Limit   int
-	Fold    bool // merge all repeats of a disconnect or a refusal into the newest one
+	Client  string `json:"client,omitempty"`
+	Address string `json:"address,omitempty"` // a prefix
+	What    string `json:"what,omitempty"`    // a substring, such as "refused"
+	Before  int64  `json:"before,omitempty"`  // only IDs below this one; 0 starts at the newest
+	Limit   int    `json:"limit"`
+	Fold    bool   `json:"fold,omitempty"` // merge all repeats into the newest one
 }
 
 // Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
@@ -27,7 +34,15 @@ func (a *Admin) Events(q EventQuery) EventPage {
 	ev := a.opts.History.events
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
+	return ev.listLocked(q)
+}
+
+func (q *EventQuery) normalize() {
 	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MaxPageSize)
+}
+
+func (ev *events) listLocked(q EventQuery) EventPage {
+	q.normalize()
 	p := EventPage{Events: []Event{}}
 	const earlierPage = -1
 	rows := map[foldKey]int{} // where each folded event is on the page
@@ -57,14 +72,43 @@ func (a *Admin) Events(q EventQuery) EventPage {
 			rows[e.foldKey()] = row
 		}
 	}
-	for i := range p.Events {
-		e := &p.Events[i]
+	formatEvents(p.Events)
+	return p
+}
+
+// listAfterLocked returns the matching events that follow an ID, oldest first. next is the ID of
+// the first one beyond the limit, or 0.
+func (ev *events) listAfterLocked(q EventQuery, id int64) (found []Event, next int64) {
+	q.normalize()
+	var matching []*Event
+	for e := range ev.newestFirstLocked() {
+		if e.ID <= id {
+			break
+		}
+		if q.matches(e) {
+			matching = append(matching, e)
+		}
+	}
+
+	for _, e := range slices.Backward(matching) {
+		if len(found) == q.Limit {
+			next = e.ID
+			break
+		}
+		found = append(found, *e)
+	}
+	formatEvents(found)
+	return found, next
+}
+
+func formatEvents(all []Event) {
+	for i := range all {
+		e := &all[i]
 		e.format()
 		if e.Count > 1 {
 			e.First, e.Last = new(e.first), new(e.last)
 		}
 	}
-	return p
 }
 
 func (q *EventQuery) matches(e *Event) bool {

@@ -24,12 +24,14 @@ func (api *API) banRoutes() {
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of bans."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/bans",
 		summary: "List the active bans",
 	}, func(_ context.Context, in *list) (admin.BanPage, error) {
 		return api.admin.Bans(in.After, in.Limit), nil
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/bans",
 		summary: "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
 		timeout: actionTimeout, // for a purge
@@ -45,6 +47,7 @@ func (api *API) banRoutes() {
 		Value string `query:"value" required:"true" minLength:"1" doc:"The banned client ID, user name, address or network, as listed."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/bans",
 		summary: "Lift a ban",
 		errors:  causes{invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: notShared},

@@ -10,6 +10,7 @@ import (
 
 func (api *API) bridgeRoutes() {
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/bridges",
 		summary: "List this node's bridges and webhooks with their state and lag",
 	}, func(ctx context.Context, _ *nothing) ([]admin.Bridge, error) {
@@ -20,6 +21,7 @@ func (api *API) bridgeRoutes() {
 		Filter string `query:"filter" doc:"Only messages whose local topic matches this filter."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.Manage, method: http.MethodDelete, path: "/bridge/set-aside",
 		summary: "Discard the messages that a bridge has set aside",
 		errors: causes{

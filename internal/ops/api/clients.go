@@ -26,6 +26,7 @@ type done struct {
 // clientRoutes registers the routes that inspect and manage clients.
 func (api *API) clientRoutes() {
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/clients",
 		summary: "List the connected clients and the stored sessions of all nodes",
 		errors:  causes{invalid: "A filter or the page cursor is invalid.", unavailable: storeDown},
@@ -33,6 +34,7 @@ func (api *API) clientRoutes() {
 		return api.admin.Clients(in)
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/client",
 		summary: "Get a client's connection, session and subscriptions",
 		errors:  causes{notFound: noClient, unavailable: storeDown},
@@ -44,6 +46,7 @@ func (api *API) clientRoutes() {
 		Limit int    `query:"limit" minimum:"0" maximum:"1000" default:"20" doc:"The maximum number of messages to return. It does not affect the count."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/client/backlog",
 		summary: "List an offline client's pending messages; only operators see payloads",
 		errors:  causes{notFound: noClient, conflict: "The client is connected.", unavailable: storeDown},
@@ -59,12 +62,14 @@ func (api *API) clientRoutes() {
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of clients."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/clients/top",
 		summary: "List this node's busiest clients, or those with the most lag",
 	}, func(_ context.Context, in *top) ([]admin.Busy, error) {
 		return api.admin.Top(in.By, in.Limit), nil
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/client/disconnect",
 		summary: "Disconnect a client with reason code 0x98, and keep its session",
 		errors:  causes{notFound: noClient, conflict: "The client is offline or connected to another node.", unavailable: storeDown},
@@ -73,6 +78,7 @@ func (api *API) clientRoutes() {
 		return done{err == nil}, err
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/client",
 		summary: "Disconnect a client, and delete its session and pending messages",
 		errors:  causes{notFound: noClient, conflict: "The client is connected to another node.", unavailable: storeDown},

@@ -27,6 +27,7 @@ func (api *API) delayedRoutes() {
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of messages."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/delayed",
 		summary: "List the pending delayed messages of all nodes; only operators see payloads",
 		errors:  causes{invalid: badPage, unavailable: storeDown},
@@ -43,6 +44,7 @@ func (api *API) delayedRoutes() {
 		return page, nil
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/delayed/count",
 		summary: "Count the pending delayed messages",
 		errors:  causes{invalid: badFilter, unavailable: storeDown},
@@ -54,6 +56,7 @@ func (api *API) delayedRoutes() {
 		ID string `query:"id" required:"true" minLength:"1" doc:"The id of a listed message."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/delayed/message",
 		summary: "Show one pending delayed message; only operators see its payload",
 		errors:  causes{notFound: noDelayed, unavailable: storeDown},
@@ -65,6 +68,7 @@ func (api *API) delayedRoutes() {
 		return found, err
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/delayed/message",
 		summary: "Cancel one delayed message",
 		errors:  causes{notFound: noDelayed, unavailable: storeDown},
@@ -76,6 +80,7 @@ func (api *API) delayedRoutes() {
 		Expect int `query:"expect" required:"true" minimum:"0" doc:"The result of GET /delayed/count. If more messages match, none is canceled."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/delayed",
 		summary: "Cancel all delayed messages that match",
 		errors:  causes{invalid: badFilter, conflict: "More messages match than expect allows.", unavailable: storeDown},

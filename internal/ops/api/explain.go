@@ -15,6 +15,7 @@ func (api *API) explainRoutes() {
 		Client string `query:"client" doc:"The subscriber's client ID. If omitted, only the topic is checked."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/explain",
 		summary: "Explain step by step why messages on a topic do not reach a client",
 		errors:  causes{invalid: "Both parameters are missing, or the topic is invalid.", unavailable: storeDown},

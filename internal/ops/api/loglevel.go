@@ -18,6 +18,7 @@ type LogLevelChange struct {
 
 func (api *API) logLevelRoutes() {
 	route(api, operation{
+		scope: thisNode,
 		right: operator.Manage, method: http.MethodPost, path: "/log-level",
 		summary: "Make this node's log more detailed for a limited time",
 	}, func(ctx context.Context, in *request[LogLevelChange]) (admin.LogLevel, error) {
@@ -28,6 +29,7 @@ func (api *API) logLevelRoutes() {
 		return api.admin.RaiseLogLevel(ctx, level, d), nil
 	})
 	route(api, operation{
+		scope: thisNode,
 		right: operator.Manage, method: http.MethodDelete, path: "/log-level",
 		summary: "Return to the configured log level",
 	}, func(ctx context.Context, _ *nothing) (admin.LogLevel, error) {

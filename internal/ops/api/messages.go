@@ -30,6 +30,7 @@ func (api *API) retainedRoutes() {
 		Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/retained",
 		summary: "List retained messages; only operators see payloads",
 		errors:  causes{invalid: badPage, unavailable: storeDown},
@@ -47,6 +48,7 @@ func (api *API) retainedRoutes() {
 		Count int `json:"count" doc:"The number of matching retained messages. Pass it as expect to clear them."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/retained/count",
 		summary: "Count retained messages",
 		errors:  causes{invalid: badFilter, unavailable: storeDown},
@@ -62,6 +64,7 @@ func (api *API) retainedRoutes() {
 		Cleared int `json:"cleared" doc:"The number of retained messages that were cleared."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/retained",
 		summary: "Clear retained messages",
 		errors:  causes{invalid: badFilter, conflict: "The number of messages differs from expect.", unavailable: storeDown},
@@ -80,6 +83,7 @@ func (api *API) messageRoutes() {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/messages",
 		summary: "List recent messages, and poll for new ones; only operators see payloads",
 		errors:  causes{invalid: badFilter, unavailable: "Too many filters are being watched. " + storeDown},
@@ -96,6 +100,7 @@ func (api *API) messageRoutes() {
 		Limit  int    `query:"limit" minimum:"1" maximum:"100" default:"50" doc:"The maximum number of messages."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/messages/history",
 		summary: "Page backward through the log; only operators see payloads",
 		errors:  causes{invalid: badPage, unavailable: storeDown},
@@ -107,6 +112,7 @@ func (api *API) messageRoutes() {
 		return p, err
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Publish, method: http.MethodPost, path: "/publish",
 		summary: "Publish a message, and wait until it is durable",
 		errors:  causes{invalid: "The topic, the payload or a property is invalid.", unavailable: "The store refused the message."},

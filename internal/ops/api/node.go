@@ -13,18 +13,21 @@ type nothing struct{}
 // nodeRoutes registers the routes that report on the node.
 func (api *API) nodeRoutes() {
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/overview",
 		summary: "Get this node's health, problems, counts and rates",
 	}, func(ctx context.Context, _ *nothing) (admin.Overview, error) {
 		return guardOverview(ctx, api.admin.Overview()), nil
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/nodes",
 		summary: "List the nodes that share the store",
 	}, func(context.Context, *nothing) ([]admin.Node, error) {
 		return api.admin.Nodes(), nil
 	})
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/storage",
 		summary: "Get the state of the message store",
 	}, func(context.Context, *nothing) (admin.Storage, error) {
@@ -35,6 +38,7 @@ func (api *API) nodeRoutes() {
 		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"1000" doc:"The maximum number of queues."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/queues",
 		summary: "List the RocketMQ queues that this node reads, with their offsets",
 		errors:  causes{invalid: "The topic is an unescaped plus sign."},
@@ -42,12 +46,14 @@ func (api *API) nodeRoutes() {
 		return api.admin.Queues(in.Topic, in.Limit), nil
 	})
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/config",
 		summary: "List the effective settings and their sources",
 	}, func(context.Context, *nothing) ([]admin.Setting, error) {
 		return api.admin.Settings(), nil
 	})
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/groups",
 		summary: "List the shared subscription groups",
 		errors:  causes{unavailable: storeDown},
@@ -58,30 +64,18 @@ func (api *API) nodeRoutes() {
 		Span string `query:"span" enum:"hour,day" default:"hour" doc:"The last hour at 10 s resolution, or the last day at one-minute resolution."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/history",
 		summary: "Get time series for the last hour or day",
 	}, func(_ context.Context, in *span) (admin.Series, error) {
 		return api.admin.Series(in.Span == "day"), nil
-	})
-	type events struct {
-		Client  string `query:"client" doc:"The client ID."`
-		Address string `query:"address" doc:"An address prefix."`
-		What    string `query:"what" doc:"A substring of the event's what field, such as refused."`
-		Before  int64  `query:"before" minimum:"0" doc:"The value of next from the previous page."`
-		Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of events."`
-		Fold    bool   `query:"fold" doc:"Merge all repeats of a disconnect or a refusal of one client into the newest event."`
-	}
-	route(api, operation{
-		right: operator.View, method: http.MethodGet, path: "/events",
-		summary: "List disconnects, refusals and operator actions, newest first",
-	}, func(_ context.Context, in *events) (admin.EventPage, error) {
-		return api.admin.Events(admin.EventQuery(*in)), nil
 	})
 	type topTopics struct {
 		By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"Whether to rank by messages or by payload bytes."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of topics."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/topics/top",
 		summary: "List the busiest topics of the topic tree",
 	}, func(_ context.Context, in *topTopics) ([]admin.Loud, error) {

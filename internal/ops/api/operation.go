@@ -17,6 +17,7 @@ import (
 // operation declares a route. Both its checks and its entry in the OpenAPI document are derived
 // from it, so the documented roles are the ones that are enforced.
 type operation struct {
+	scope                 scope
 	right                 operator.Right
 	method, path, summary string
 
@@ -50,8 +51,9 @@ func (api *API) newOperation(o operation) huma.Operation {
 		Extensions:  map[string]any{"x-roles": roles},
 		Security:    []map[string][]string{{"basic": {}}},
 		Middlewares: huma.Middlewares{requireRight(o.right), readPlusSigns},
-		Responses:   map[string]*huma.Response{},
+		Responses:   map[string]*huma.Response{"200": {Description: "OK"}},
 	}
+	api.applyScope(&op, o.scope)
 
 	if o.method == http.MethodDelete {
 		o.timeout = cmp.Or(o.timeout, actionTimeout)
@@ -118,6 +120,9 @@ func (o *operation) allErrors() causes {
 			http.StatusUnsupportedMediaType:  "The Content-Type is not application/json.",
 			http.StatusServiceUnavailable:    "Too many large requests are in flight.",
 		})
+	}
+	if o.scope == selectedNodes {
+		add(causes{notFound: "No node has this name or ID.", unavailable: "The selected node did not answer."})
 	}
 	add(o.errors)
 	return all

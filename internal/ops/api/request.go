@@ -28,6 +28,7 @@ type CommandBody struct {
 // requestRoutes registers the routes that tell a back end what became of its commands.
 func (api *API) requestRoutes() {
 	route(api, operation{
+		scope: shared,
 		right: operator.Publish, method: http.MethodPost, path: "/request",
 		summary:  "Publish a command, and wait for the device's reply",
 		timeout:  admin.MaxRequestTimeout + writeTimeout,
@@ -47,6 +48,7 @@ func (api *API) requestRoutes() {
 		Position string `query:"position" required:"true" minLength:"1" maxLength:"100" doc:"The position that the publish returned."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.Publish, method: http.MethodGet, path: "/receipt",
 		summary: "Find out whether a client has acknowledged a message",
 		errors:  causes{invalid: "The position is invalid.", unavailable: storeDown},

@@ -10,6 +10,7 @@ import (
 
 func (api *API) retireRoutes() {
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/retire",
 		summary: "Retire a RocketMQ broker, which rules out a rollback to version 0.4",
 		timeout: actionTimeout,

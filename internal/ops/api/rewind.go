@@ -10,6 +10,7 @@ import (
 
 func (api *API) rewindRoutes() {
 	route(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/rewind",
 		summary: "Move a session, a group, a bridge or a webhook to a point in time",
 		errors: causes{

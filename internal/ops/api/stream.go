@@ -39,7 +39,7 @@ func streamRoute[I any](api *API, o operation, f func(ctx context.Context, in *I
 		return map[string]*huma.MediaType{mediaType: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}}
 	}
 	op := api.newOperation(o)
-	op.Responses["200"] = &huma.Response{Description: "OK", Content: content(o.produces)}
+	op.Responses["200"].Content = content(o.produces)
 	op.Responses["500"] = &huma.Response{Description: "The transfer failed before it began.", Content: op.Responses["default"].Content}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 		return &huma.StreamResponse{Body: func(hc huma.Context) {

@@ -33,7 +33,10 @@ func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 func postStream(t *testing.T, body io.Reader, te string, f func(s *stream) error) *http.Response {
 	t.Helper()
 	api := New(nil, slog.New(slog.DiscardHandler))
-	op := operation{right: operator.Manage, method: http.MethodPost, path: "/echo", consumes: "text/plain", produces: "text/plain"}
+	op := operation{
+		scope: shared,
+		right: operator.Manage, method: http.MethodPost, path: "/echo", consumes: "text/plain", produces: "text/plain",
+	}
 	streamRoute(api, op, func(_ context.Context, _ *nothing, s *stream) error { return f(s) })
 	server, l := NewServer(NewAccessControl(nil), api, slog.DiscardHandler), make(pipeListener)
 	server.serve(server.socket, server.socketLimit.Listener(l))

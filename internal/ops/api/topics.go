@@ -23,6 +23,7 @@ func (api *API) topicRoutes() {
 		Coverage admin.Coverage `json:"coverage" doc:"The size and the limitations of the tree."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/topics",
 		summary: "List one branch of the topic tree; only operators see payloads",
 		errors:  causes{invalid: "The prefix is invalid."},
@@ -48,6 +49,7 @@ func (api *API) topicRoutes() {
 		Coverage admin.Coverage `json:"coverage" doc:"The size and the limitations of the tree."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/topics/search",
 		summary: "Find topics by any part of their name; only operators see payloads",
 	}, func(ctx context.Context, in *searchQuery) (*searchPage, error) {
@@ -64,6 +66,7 @@ func (api *API) topicRoutes() {
 		Coverage admin.Coverage   `json:"coverage" doc:"The size and the limitations of the tree."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/topic",
 		summary: "Show the last value and the rate of a topic; only operators see payloads",
 		errors:  causes{invalid: "The name has an unescaped plus sign as a level."},
@@ -85,6 +88,7 @@ func (api *API) payloadRoute() {
 		ID    string `query:"id" default:"retained" doc:"The id of a listed message, or retained for the topic's retained message."`
 	}
 	op := api.newOperation(operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodGet, path: "/payload",
 		summary: "Download the whole payload of a message",
 		errors: causes{

@@ -21,12 +21,14 @@ func (api *API) traceRoutes() {
 		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/follow",
 		summary: "List the traced messages, with a timestamp for each step",
 	}, func(_ context.Context, in *list) (admin.Following, error) {
 		return api.admin.Traces(in.Limit), nil
 	})
 	route(api, operation{
+		scope: thisNode,
 		right: operator.Manage, method: http.MethodPost, path: "/follow",
 		summary: "Trace the messages of a client or a topic for a few minutes",
 		errors:  causes{invalid: "The rule is empty or invalid, or too many traces are active."},
@@ -41,6 +43,7 @@ func (api *API) traceRoutes() {
 		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
 	}
 	route(api, operation{
+		scope: thisNode,
 		right: operator.Manage, method: http.MethodDelete, path: "/follow",
 		summary: "Stop a trace",
 		errors:  causes{invalid: "The filter has an unescaped plus sign as a level."},

@@ -18,6 +18,7 @@ type importQuery struct {
 
 func (api *API) transferRoutes() {
 	streamRoute(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodGet, path: "/export", produces: jsonLines,
 		summary: "Download all persistent sessions, their pending messages, the retained messages, " +
 			"and the users with their password hashes",
@@ -26,6 +27,7 @@ func (api *API) transferRoutes() {
 		return api.admin.Export(ctx, s)
 	})
 	streamRoute(api, operation{
+		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/import", consumes: jsonLines, produces: jsonLines,
 		summary: "Import an export. The response has a line of progress per second, and ends with a report in which done is true",
 		errors: causes{

@@ -56,6 +56,7 @@ func (api *API) userRoutes() {
 		Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of users."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.ViewUsers, method: http.MethodGet, path: "/users",
 		summary: "List the MQTT users that the broker stores",
 		errors:  causes{unavailable: noUsers},
@@ -66,6 +67,7 @@ func (api *API) userRoutes() {
 		Username string `query:"username" required:"true" minLength:"1" doc:"The user name."`
 	}
 	route(api, operation{
+		scope: shared,
 		right: operator.ViewUsers, method: http.MethodGet, path: "/user",
 		summary: "Get one MQTT user",
 		errors:  causes{notFound: "There is no such user.", unavailable: noUsers},
@@ -75,6 +77,7 @@ func (api *API) userRoutes() {
 	api.setUsersRoute()
 
 	route(api, operation{
+		scope: shared,
 		right: operator.Provision, method: http.MethodDelete, path: "/users",
 		summary: "Delete MQTT users on all nodes, and disconnect their clients",
 		errors:  causes{invalid: badName, notFound: "None of the users exists.", conflict: notRevoked, unavailable: notShared},
@@ -82,6 +85,7 @@ func (api *API) userRoutes() {
 		return api.admin.DeleteUsers(ctx, in.Usernames)
 	})
 	route(api, operation{
+		scope: shared,
 		right: operator.Provision, method: http.MethodPost, path: "/users/delete",
 		summary: "Delete up to 10,000 MQTT users, skipping unknown names",
 		body:    userBody(users.MaxBatch + 1), timeout: actionTimeout,
@@ -110,6 +114,7 @@ func (api *API) setUsersRoute() {
 		return map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{OneOf: choices}}}
 	}
 	op := api.newOperation(operation{
+		scope: shared,
 		right: operator.Provision, method: http.MethodPost, path: "/users",
 		summary: "Create an MQTT user or replace its password, or do so for an array of up to 10,000 users",
 		body:    userBody(maxNewUserValues), timeout: actionTimeout,

@@ -12,6 +12,7 @@ import (
 
 func (api *API) usersImportRoutes() {
 	streamRoute(api, operation{
+		scope: shared,
 		right: operator.Provision, method: http.MethodPost, path: "/users/import",
 		consumes: "application/octet-stream", produces: jsonLines,
 		summary: "Import users from a password file, CSV or JSON. The response has a line of progress per second, " +

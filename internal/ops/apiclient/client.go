@@ -48,6 +48,8 @@ type Client struct {
 
 	http http.Client
 	base *url.URL
+
+	notes notes
 }
 
 // Local returns a client for the node that listens on a Unix socket.
@@ -104,11 +106,20 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Get sends a GET request and decodes the JSON response into out.
 func (c *Client) Get(ctx context.Context, path string, query url.Values, out any) error {
-	return c.call(ctx, c.Timeout, http.MethodGet, path, query, http.NoBody, out)
+	err := c.call(ctx, c.Timeout, http.MethodGet, path, query, http.NoBody, out)
+	if query.Get("node") == allNodes && lacksNodeParameter(err) {
+		return c.getFromOldNode(ctx, path, query, out)
+	}
+	return err
 }
 
 // Post sends body as JSON and decodes the JSON response into out.
 func (c *Client) Post(ctx context.Context, path string, body, out any) error {
+	return c.PostWithQuery(ctx, path, nil, body, out)
+}
+
+// PostWithQuery is like Post, for a route that also takes parameters.
+func (c *Client) PostWithQuery(ctx context.Context, path string, query url.Values, body, out any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -118,7 +129,7 @@ func (c *Client) Post(ctx context.Context, path string, body, out any) error {
 	if bytes.Contains(bytes.ReplaceAll(text, []byte(`\\`), nil), []byte(`\ufffd`)) {
 		return errors.New("an argument is not valid UTF-8; only a payload may contain arbitrary bytes")
 	}
-	return c.call(ctx, c.Timeout, http.MethodPost, path, nil, bytes.NewReader(text), out)
+	return c.call(ctx, c.Timeout, http.MethodPost, path, query, bytes.NewReader(text), out)
 }
 
 // AllowDeletion gives all later requests as much time as a DELETE request.
@@ -176,5 +187,6 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 		defer func() { _ = resp.Body.Close() }()
 		return nil, decodeProblem(io.LimitReader(resp.Body, maxJSONResponse), resp.StatusCode, resp.Status)
 	}
+	c.noteCoverage(resp.Header)
 	return resp, nil
 }

@@ -13,16 +13,19 @@ func (p *activityPage) render(bool) content {
 		kinds = append(kinds, option{kind, kind})
 	}
 	repeats := either(p.Unfolded, "each", "")
-	older := address("/activity", "client", p.Client, "what", p.What, "repeats", repeats, "before", strconv.FormatInt(p.Next, 10))
+	older := p.Nodes.address("/activity", "client", p.Client, "what", p.What, "repeats", repeats,
+		either(p.Older != "", "older", "before"), cmp.Or(p.Older, strconv.FormatInt(p.Next, 10)))
+	none := either(p.Coverage != nil, "Each node keeps its most recent events in memory, and loses them when it stops.",
+		"This node keeps its most recent events in memory, so older events and events on other nodes are not shown.")
 	return content{title: "Activity", menu: "/activity", body: group(
 		el("div.head.title", el("h1", "Activity"), pauseButton()),
 		el("form.bar", attr("action", "/activity"),
 			textField("Client ID", "client", p.Client, ""), dropDown("Event", "what", p.What, kinds),
-			dropDown("Repeats", "repeats", repeats, []option{{"", "folded"}, {"each", "listed separately"}}), el("button", "Show")),
+			dropDown("Repeats", "repeats", repeats, []option{{"", "folded"}, {"each", "listed separately"}}),
+			p.Nodes.field(), el("button", "Show")),
 		el("div#live-activity", live(),
-			eventTable(p.Events, "No matching events. This node keeps its most recent events in memory, "+
-				"so older events and events on other nodes are not shown."),
-			el("p.pages", when(p.Next != 0, el("a", attr("rel", "next"), href(older), "Older")))),
+			coverageNotice(p.Coverage), eventTable(p.Events, "No matching events. "+none),
+			el("p.pages", when(p.Next != 0 || p.Older != "", el("a", attr("rel", "next"), href(older), "Older")))),
 	)}
 }
 
@@ -44,7 +47,7 @@ func eventRow(e *admin.Event) node {
 		reason = group(cmp.Or(e.Reason, "normal disconnect"))
 	}
 	return el("tr",
-		el("td", at),
+		el("td", at, when(e.NodeID != "", el("small", "on ", nodeTag(e.NodeID, e.NodeName)))),
 		el("td", e.What, when(e.Count > 1, " ", el("b.times", "×", count(e.Count))),
 			when(e.By != "", " ", el("small", either(e.By == "network", "without DISCONNECT", "by "+e.By)))),
 		el("td", when(e.Client != "", clientLink(e.Client)), small("user ", e.User), small("", e.Address)),

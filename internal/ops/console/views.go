@@ -57,6 +57,7 @@ func (c *Console) why(r *http.Request) (page, error) {
 type activityPage struct {
 	Client, What string
 	Unfolded     bool // repeats are listed separately
+	Nodes        nodeChoice
 	admin.EventPage
 }
 
@@ -64,9 +65,13 @@ func (c *Console) activity(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	// an invalid number selects the first page
 	before, _ := strconv.ParseInt(q.Get("before"), 10, 64)
-	p := &activityPage{Client: q.Get("client"), What: q.Get("what"), Unfolded: q.Get("repeats") == "each"}
-	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows, Fold: !p.Unfolded})
-	return p, nil
+	p := &activityPage{Client: q.Get("client"), What: q.Get("what"), Unfolded: q.Get("repeats") == "each", Nodes: c.chooseNodes(r)}
+	var err error
+	p.EventPage, err = c.Admin.Cluster().Events(r.Context(), admin.ClusterEventQuery{
+		EventQuery: admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows, Fold: !p.Unfolded},
+		Node:       p.Nodes.Selected, Older: q.Get("older"),
+	})
+	return p, err
 }
 
 type bridgesPage []admin.Bridge

@@ -26,6 +26,12 @@ type Command interface {
 	Execute(ctx context.Context, e *Env) error
 }
 
+// Run executes a command, and then says which nodes its results do not cover.
+func Run(ctx context.Context, c Command, e *Env) error {
+	defer e.noteCoverage()
+	return c.Execute(ctx, e)
+}
+
 // Env is the environment in which a command runs.
 type Env struct {
 	API  *apiclient.Client
@@ -39,6 +45,8 @@ type Env struct {
 	// ReadPassword prompts for a password without echo, or reads it from Stdin. It must refuse an
 	// empty password, because the node would generate one instead.
 	ReadPassword func() (string, error)
+
+	noted []string // see noteCoverage
 }
 
 // ExitStatus is the error of a command that has printed its result, and reports it in the exit

@@ -77,7 +77,7 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 		return err
 	}
 	e.API, e.Stderr = n.api, cmp.Or(e.Stderr, io.Discard)
-	return parsed.Selected().Target.Addr().Interface().(ctl.Command).Execute(ctx, &e)
+	return ctl.Run(ctx, parsed.Selected().Target.Addr().Interface().(ctl.Command), &e)
 }
 
 // output runs a command that must succeed.

@@ -3,6 +3,8 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"net/url"
 	"slices"
 	"time"
 
@@ -13,10 +15,11 @@ import (
 
 // Events holds the events commands.
 type Events struct {
-	List eventsList `cmd:"" default:"withargs" aliases:"ls" help:"List this node's disconnects, refusals and operator actions (the default)."`
+	List eventsList `cmd:"" default:"withargs" aliases:"ls" help:"List disconnects, refusals and operator actions (the default)."`
 }
 
 type eventsList struct {
+	nodesFlag
 	Client  string   `placeholder:"ID" help:"Only events of this client."`
 	Address string   `placeholder:"PREFIX" help:"Only events from addresses that begin with this text."`
 	What    string   `placeholder:"TEXT" help:"Only events whose kind contains this text, such as refused or disconnected."`
@@ -40,7 +43,7 @@ func eventView() view[admin.Event] {
 		}
 		details := join("; ", v.About, v.Reason, v.Code, by, v.Hint)
 		return []string{timestamp(&v.Time), v.What, v.Client, v.User, v.Address, number(v.Count), details}
-	}, "No events match."}
+	}, "No events match."}.withNodes(func(v *admin.Event) string { return cmp.Or(v.NodeName, v.NodeID) })
 }
 
 // Execute implements Command.
@@ -53,30 +56,77 @@ func (c *eventsList) Execute(ctx context.Context, e *Env) error {
 	if c.Since != 0 {
 		from = time.Now().Add(-time.Duration(c.Since))
 	}
-	events, err := c.fetch(ctx, e, limit, func(*admin.Event) bool { return true })
+	// A cluster has too many events to fetch them all. Elsewhere, pollByID needs the newest one.
+	events, cursor, err := c.fetch(ctx, e, limit, func(v *admin.Event) bool { return v.NodeID == "" || !v.Time.Before(from) })
 	if err != nil {
 		return err
 	}
-	var last admin.Event
+	f := &eventFollower{list: c, env: e, cursor: cursor}
 	if len(events) > 0 {
-		last = events[len(events)-1].value
+		f.last = events[len(events)-1].value
 	}
+
 	events = slices.DeleteFunc(events, func(v object[admin.Event]) bool { return v.value.Time.Before(from) })
 	if !c.Follow {
 		return eventView().printAll(e, events)
 	}
-	out := listing[admin.Event]{view: eventView(), env: e, endless: true}
+	return f.follow(ctx, events)
+}
+
+func (c *eventsList) query(e *Env) url.Values {
+	return params("client", c.Client, "address", c.Address, "what", c.What, "fold", when(c.Fold, "true"), "node", c.selector(e))
+}
+
+// fetch returns the newest events up to the first one that is not wanted, oldest first, and the
+// cursor for the events that follow. They fit into memory, because the nodes keep them there too.
+func (c *eventsList) fetch(ctx context.Context, e *Env, limit uint, wanted func(*admin.Event) bool) (
+	events []object[admin.Event], cursor string, err error,
+) {
+	list := pages{path: "/events", query: c.query(e), field: "events", cursor: "before", limit: limit}
+	list.inspect = func(info *pageInfo) { cursor = cmp.Or(cursor, info.Newer) }
+	err = eachPage(ctx, e, list, func(page []object[admin.Event]) error {
+		for i := range page {
+			if !wanted(&page[i].value) {
+				return errEnough
+			}
+			events = append(events, page[i])
+		}
+		return nil
+	})
+	slices.Reverse(events)
+	return events, cursor, err
+}
+
+// eventFollower polls for new events.
+type eventFollower struct {
+	list *eventsList
+	env  *Env
+
+	cursor string // empty for a standalone broker, and for a node of version 0.5
+	behind bool   // more events are waiting at the cursor
+
+	last admin.Event // takes the place of an empty cursor
+}
+
+// follow prints the given events, and then new ones until ctx is done.
+func (f *eventFollower) follow(ctx context.Context, events []object[admin.Event]) (err error) {
+	poll := f.pollCursor
+	if f.cursor == "" {
+		poll = f.pollByID
+	}
+
+	out := listing[admin.Event]{view: eventView(), env: f.env, endless: true}
 	for err == nil {
 		err = out.print(events)
-		if err != nil || !syncutil.Sleep(ctx, pollInterval) {
+		f.env.noteCoverage()
+		pause := pollInterval
+		if f.behind {
+			pause = clusterPageInterval
+		}
+		if err != nil || !syncutil.Sleep(ctx, pause) {
 			break
 		}
-		// IDs start again when the node restarts, but times do not.
-		events, err = c.fetch(ctx, e, 0, func(v *admin.Event) bool { return v.ID > last.ID || v.Time.After(last.Time) })
-		if len(events) > 0 {
-			c.warnOfGap(e, &last, events)
-			last = events[len(events)-1].value
-		}
+		events, err = poll(ctx)
 	}
 	if ctx.Err() != nil {
 		return nil // Ctrl-C is the normal way to end
@@ -84,30 +134,43 @@ func (c *eventsList) Execute(ctx context.Context, e *Env) error {
 	return err
 }
 
-// fetch returns the newest events up to the first one that is not wanted, oldest first. They fit
-// into memory, because the node keeps them there too.
-func (c *eventsList) fetch(ctx context.Context, e *Env, limit uint, wanted func(*admin.Event) bool) ([]object[admin.Event], error) {
-	query := params("client", c.Client, "address", c.Address, "what", c.What, "fold", when(c.Fold, "true"))
-	var events []object[admin.Event]
-	err := eachPage(ctx, e, pages{path: "/events", query: query, field: "events", cursor: "before", limit: limit},
-		func(page []object[admin.Event]) error {
-			for i := range page {
-				if !wanted(&page[i].value) {
-					return errEnough
-				}
-				events = append(events, page[i])
-			}
-			return nil
-		})
-	slices.Reverse(events)
+func (f *eventFollower) pollCursor(ctx context.Context) ([]object[admin.Event], error) {
+	query := f.list.query(f.env)
+	query.Set("newer", f.cursor)
+	query.Set("limit", fmt.Sprint(admin.MaxPageSize))
+	var page struct {
+		Events    []object[admin.Event]
+		Newer     string
+		More      bool
+		Discarded int64
+	}
+	if err := f.env.API.Get(ctx, "/events", query, &page); err != nil {
+		return nil, err
+	}
+
+	f.cursor, f.behind = page.Newer, page.More
+	f.noteDiscarded(page.Discarded)
+	slices.Reverse(page.Events)
+	return page.Events, nil
+}
+
+func (f *eventFollower) pollByID(ctx context.Context) ([]object[admin.Event], error) {
+	// IDs start again when the node restarts, but times do not.
+	c, last := f.list, f.last
+	events, _, err := c.fetch(ctx, f.env, 0, func(v *admin.Event) bool { return v.ID > last.ID || v.Time.After(last.Time) })
+	if len(events) == 0 {
+		return nil, err
+	}
+
+	f.last = events[len(events)-1].value
+	if c.Client+c.Address+c.What == "" { // with a filter, gaps in the IDs are normal
+		f.noteDiscarded(f.last.ID - last.ID - int64(len(events)))
+	}
 	return events, err
 }
 
-// warnOfGap reports events that the node discarded between two polls. With a filter, gaps in the
-// IDs are normal and prove nothing.
-func (c *eventsList) warnOfGap(e *Env, last *admin.Event, events []object[admin.Event]) {
-	missed := events[len(events)-1].value.ID - last.ID - int64(len(events))
-	if missed > 0 && c.Client+c.Address+c.What == "" {
-		e.note("note: The node discarded %s before they could be printed.", termtext.Plural(missed, "event"))
+func (f *eventFollower) noteDiscarded(count int64) {
+	if count > 0 {
+		f.env.note("note: The node discarded %s before they could be printed.", termtext.Plural(count, "event"))
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -27,6 +29,16 @@ type view[T any] struct {
 	empty  string // the remark for a list without entries
 }
 
+// optionalNode is the title of a first column that is omitted if the first entry has no node.
+const optionalNode = "[NODE]"
+
+// withNodes adds a column for the node of each entry. The entries of a standalone broker have no
+// node, so its table does not change.
+func (v view[T]) withNodes(nodeOf func(*T) string) view[T] {
+	row := func(entry *T) []string { return append([]string{nodeOf(entry)}, v.row(entry)...) }
+	return view[T]{optionalNode + " " + v.header, row, v.empty}
+}
+
 // listing prints a list in parts, either as a table or as one JSON array with an entry per line.
 type listing[T any] struct {
 	view[T]
@@ -35,6 +47,8 @@ type listing[T any] struct {
 	endless bool
 	table   table
 	count   int
+
+	firstColumn int // 1 if the column optionalNode is omitted
 }
 
 func (l *listing[T]) print(entries []object[T]) error {
@@ -42,10 +56,7 @@ func (l *listing[T]) print(entries []object[T]) error {
 	for i := range entries {
 		l.count++
 		if !l.env.JSON {
-			if l.count == 1 {
-				l.table.add(strings.Fields(l.header)...)
-			}
-			l.table.add(l.row(&entries[i].value)...)
+			l.addRow(&entries[i].value)
 			continue
 		}
 		text, err := encodeJSON(entries[i])
@@ -61,6 +72,21 @@ func (l *listing[T]) print(entries []object[T]) error {
 		}
 	}
 	return l.env.write(b.String() + l.table.flush())
+}
+
+func (l *listing[T]) addRow(entry *T) {
+	row := l.row(entry)
+	if l.count == 1 {
+		header := strings.Fields(l.header)
+		if header[0] == optionalNode {
+			header[0] = "NODE"
+			if row[0] == "" {
+				l.firstColumn = 1
+			}
+		}
+		l.table.add(header[l.firstColumn:]...)
+	}
+	l.table.add(row[l.firstColumn:]...)
 }
 
 // finish ends a complete list. It is not called after an error, so that a program cannot mistake
@@ -107,6 +133,10 @@ func (v view[T]) printPages(ctx context.Context, e *Env, p pages) error {
 // pageSize is the number of entries that are requested at once.
 const pageSize = 500
 
+// clusterPageInterval is the pause between two pages of the events of a cluster. A node asks the
+// others at most 20 times per second, and one command should leave most of that to other users.
+const clusterPageInterval = 200 * time.Millisecond
+
 // pages describes a route that returns a list in pages.
 type pages struct {
 	path   string
@@ -115,6 +145,8 @@ type pages struct {
 	cursor string // the parameter that takes the value of next; the default is after
 	size   uint   // the route's maximum page size, if it is to replace pageSize
 	limit  uint   // the maximum number of entries in total, or 0
+
+	inspect func(*pageInfo) // if not nil, it is called for each page
 }
 
 // pageInfo holds the fields that pages have besides their entries.
@@ -123,6 +155,8 @@ type pageInfo struct {
 	Notes      []string
 	Coverage   admin.Coverage
 	Incomplete bool
+
+	Older, Newer string // the cursors of the events of a cluster
 }
 
 // errEnough is returned by a function that visits pages to skip the remaining ones.
@@ -152,6 +186,9 @@ func eachPage[T any](ctx context.Context, e *Env, p pages, visit func([]object[T
 			}
 		}
 		cursor, next := cmp.Or(p.cursor, "after"), info.cursor()
+		if info.Older != "" {
+			cursor, next = "older", info.Older
+		}
 		seen += uint(len(entries))
 		if err != nil || next == "" || (p.limit > 0 && seen >= p.limit) {
 			e.notes(notes)
@@ -162,6 +199,9 @@ func eachPage[T any](ctx context.Context, e *Env, p pages, visit func([]object[T
 				"the list is incomplete, because the node cannot read further\ntry again; rocketmqtt status may show the cause")
 		}
 		query.Set(cursor, next)
+		if info.Older != "" && !syncutil.Sleep(ctx, clusterPageInterval) {
+			return ctx.Err()
+		}
 	}
 }
 
@@ -172,6 +212,9 @@ func getPage[T any](ctx context.Context, e *Env, p pages, query url.Values) (ent
 	}
 	if err := errors.Join(json.Unmarshal(page.text, &info), json.Unmarshal(page.value[p.field], &entries)); err != nil {
 		return nil, info, fmt.Errorf("cannot read the list of %s: %w", p.field, err)
+	}
+	if p.inspect != nil {
+		p.inspect(&info)
 	}
 	return entries, info, nil
 }

@@ -1,0 +1,75 @@
+package apiclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+)
+
+const (
+	// coverageHeader says which nodes of a cluster a response covers.
+	coverageHeader = "Rocketmqtt-Coverage"
+	// allNodes is the value of the node parameter that selects the whole cluster.
+	allNodes = "all"
+	// maxNotes limits the notes that wait for TakeNotes. Further ones are dropped, because the user
+	// already knows that the result is partial.
+	maxNotes = 32
+)
+
+// notes collects distinct remarks for the user.
+type notes struct {
+	mu      sync.Mutex
+	pending []string
+}
+
+func (n *notes) add(note string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if note != "" && len(n.pending) < maxNotes && !slices.Contains(n.pending, note) {
+		n.pending = append(n.pending, note)
+	}
+}
+
+// TakeNotes returns what the responses since the last call have said about the nodes that they do
+// not cover. The notes contain the names of nodes, so the caller must escape them.
+func (c *Client) TakeNotes() []string {
+	c.notes.mu.Lock()
+	defer c.notes.mu.Unlock()
+	taken := c.notes.pending
+	c.notes.pending = nil
+	return taken
+}
+
+func (c *Client) noteCoverage(header http.Header) {
+	var coverage struct{ Note string }
+	if json.Unmarshal([]byte(header.Get(coverageHeader)), &coverage) == nil {
+		c.notes.add(coverage.Note)
+	}
+}
+
+// lacksNodeParameter reports whether err comes from a node of version 0.5 or older, which answers
+// only for itself.
+func lacksNodeParameter(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && slices.Contains(p.Errors, "unknown query parameter (query.node)")
+}
+
+// getFromOldNode repeats a request for all nodes as a request for one.
+func (c *Client) getFromOldNode(ctx context.Context, path string, query url.Values, out any) error {
+	query = maps.Clone(query)
+	query.Del("node")
+	if err := c.Get(ctx, path, query, out); err != nil {
+		return err
+	}
+
+	var nodes []struct{}
+	if err := c.Get(ctx, "/nodes", nil, &nodes); err != nil || len(nodes) > 1 {
+		c.notes.add("This covers only one node, which is too old to ask the others. Select another node with --console.")
+	}
+	return nil
+}
