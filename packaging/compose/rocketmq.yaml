@@ -1,11 +1,18 @@
 # Runs two nodes on RocketMQ, behind a load balancer:
 #
 #   docker build -t rocketmqtt .
+#   export SECRET_KEY=... CONSOLE_PASSWORD=...
 #   docker compose -p rocketmqtt-cluster -f packaging/compose/rocketmq.yaml up
 #
 # The volumes are named after the project (-p). If you first ran this without -p, keep omitting it.
 #
 # Devices connect to port 1883 of the host. You can stop either node and either name server.
+#
+# If CONSOLE_PASSWORD is set, the user admin can log in at http://localhost:9091. Either node
+# answers for both, in the console and to commands:
+#
+#   docker compose -p rocketmqtt-cluster exec node-1 /rocketmqtt nodes
+#   docker compose -p rocketmqtt-cluster exec node-1 /rocketmqtt clients
 x-node: &node
   image: rocketmqtt
   pull_policy: never # the image is not published
@@ -13,6 +20,8 @@ x-node: &node
   environment:
     ROCKETMQTT_NAMESRV_ADDR: namesrv-1:9876;namesrv-2:9876
     ROCKETMQTT_PROXY_PROTOCOL_TRUSTED_IPS: &balancer 172.29.83.2
+    ROCKETMQTT_FORWARDED_FOR_TRUSTED_IPS: *balancer
+    ROCKETMQTT_CONSOLE_PASSWORD: ${CONSOLE_PASSWORD:-} # without one, the console is off
     ROCKETMQTT_USERNAME: fleet
     ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}
 x-namesrv: &namesrv
@@ -23,15 +32,17 @@ services:
   balancer:
     image: haproxy:lts
     restart: unless-stopped
-    ports: ["1883:1883"]
+    ports: ["1883:1883", "127.0.0.1:${CONSOLE_PORT:-9091}:9091"] # the console has no TLS
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     networks:
       default: {ipv4_address: *balancer}
   node-1:
     <<: *node
+    hostname: node-1 # a node is named after its host
     volumes: ["node-1:/data"]
   node-2:
     <<: *node
+    hostname: node-2
     volumes: ["node-2:/data"]
   namesrv-1: *namesrv
   namesrv-2: *namesrv

@@ -13,7 +13,7 @@ image:
 imagePullSecrets: []
 
 # The number of nodes. More than one requires RocketMQ, so set config.NAMESRV_ADDR too. 0 stops
-# the broker and keeps its data.
+# the broker and keeps its data. Each node has the name of its pod.
 replicas: 1
 
 # Configuration keys from docs/reference/configuration.md, for example:
@@ -57,14 +57,28 @@ filesSecret: ""
 # How long a node may take to load its data and reach RocketMQ before Kubernetes restarts it.
 startupTimeoutSeconds: 3600
 
-# Must be longer than the sum of config.drainTime and config.stopTimeout.
+# With several replicas, a pod that stops disconnects its clients over 20 s, unless you set
+# config.drainTime. A grace period of 30 is raised to cover drainTime and stopTimeout. Any other
+# value is used as it is, and shortens the 20 s if they do not fit.
 terminationGracePeriodSeconds: 30
 
+# The Service for MQTT. It never includes the console.
 service:
   type: ClusterIP # use LoadBalancer for devices outside the cluster
   annotations: {}
   # You can also set externalTrafficPolicy, loadBalancerClass, loadBalancerIP and
   # loadBalancerSourceRanges.
+
+# The Service NAME-console, for the console and the HTTP API. It requires a login, so set
+# config.consolePassword or config.consoleUsers, or put ROCKETMQTT_CONSOLE_PASSWORD into
+# existingSecret. It takes the same values as service, and inherits none of them.
+consoleService:
+  enabled: true
+  type: ClusterIP
+  annotations: {}
+  # A browser has to stay on one node. An Ingress or an external load balancer needs its own setting
+  # for that; see docs/operate/console.md.
+  sessionAffinity: ClientIP
 
 storage:
   size: 10Gi

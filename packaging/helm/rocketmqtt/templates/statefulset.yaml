@@ -2,6 +2,8 @@
 {{- $name := include "rocketmqtt.fullname" . }}
 {{- $config := include "rocketmqtt.config" . | fromJson }}
 {{- $ports := include "rocketmqtt.ports" . | fromJson }}
+{{- $console := include "rocketmqtt.console" . | fromJson }}
+{{- $shutdown := include "rocketmqtt.shutdown" . | fromJson }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -26,7 +28,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ int $shutdown.grace }}
       {{- with .Values.podSecurityContext }}
       securityContext: {{- toYaml . | nindent 8 }}
       {{- else }}
@@ -74,8 +76,11 @@ spec:
             - {name: {{ $variable }}, valueFrom: {secretKeyRef: {name: {{ $name }}-config, key: {{ $variable }}}}}
             {{- end }}
           {{- end }}
-          {{- if or .Values.secrets .Values.existingSecret .Values.extraEnvFrom }}
+          {{- if or $shutdown.defaultDrain .Values.secrets .Values.existingSecret .Values.extraEnvFrom }}
           envFrom:
+            {{- if $shutdown.defaultDrain }}
+            - configMapRef: {name: {{ $name }}-defaults, optional: true} # drainTime, with several replicas
+            {{- end }}
             {{- if or .Values.secrets .Values.existingSecret }}
             - secretRef: {name: {{ .Values.existingSecret | default $name }}}
             {{- end }}
@@ -88,6 +93,9 @@ spec:
             - {name: {{ .name }}, containerPort: {{ .number }}}
             {{- end }}
             - {name: metrics, containerPort: {{ $ports.metrics }}}
+            {{- if not $console.missing }}
+            - {name: console, containerPort: {{ $console.port }}}
+            {{- end }}
           # The liveness probe starts only when the node has loaded its data and reached RocketMQ.
           startupProbe:
             {{ include "rocketmqtt.servingProbe" . }}
