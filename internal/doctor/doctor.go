@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/channel"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -78,12 +79,15 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
+	need := node.RocketMQResources(&cfg)
 	found := cluster.Examine(ctx, client, namesrv)
 	if client.IsProxied() {
-		found = append(found, cluster.ExamineProxy(ctx, client, node.RocketMQResources(&cfg))...)
+		found = append(found, cluster.ExamineProxy(ctx, client, need)...)
+		found = append(found, channel.Examine(ctx, client, need)...)
 	} else if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
 		found = append(found, cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))...)
-		found = append(found, cluster.ExamineGroup(ctx, client, node.RocketMQResources(&cfg))...)
+		found = append(found, cluster.ExamineGroup(ctx, client, need)...)
+		found = append(found, channel.Examine(ctx, client, need)...)
 	}
 	for i, f := range found {
 		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {

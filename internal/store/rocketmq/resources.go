@@ -10,7 +10,8 @@ import (
 // Resources lists the topics and the group that a store with these options needs.
 func (o *Options) Resources() cluster.Resources {
 	r := cluster.Resources{
-		Cluster: o.Cluster, Queues: map[string]int32{}, Registry: o.Prefix.Registry(), Group: cmp.Or(o.Group, cluster.PullGroup),
+		Cluster: o.Cluster, Queues: map[string]int32{}, Registry: o.Prefix.Registry(), Channel: o.Prefix.Nodes(),
+		Group: cmp.Or(o.Group, cluster.PullGroup),
 	}
 	for _, topic := range o.requiredTopics() {
 		r.Queues[topic] = o.queuesOf(topic)

@@ -112,6 +112,7 @@ func (h *Hosted) Provision(t testing.TB, firstTopics ...string) (prefix string) 
 	prefix = defaultPrefix + rand.Text()[:12] + "_"
 	h.CreateGroup(t, namespace+HostedGroup)
 	h.CreateTopic(t, namespace+prefix+"TOPIC", 1)
+	h.CreateTopic(t, namespace+prefix+"NODES", 1)
 	for _, topic := range append(firstTopics, prefix+"SESSION", prefix+"RETAINED", "MQTT_DEFAULT") {
 		h.CreateTopic(t, namespace+topic, 8)
 	}

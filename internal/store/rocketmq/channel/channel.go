@@ -104,17 +104,19 @@ func (c *Channel) chooseQueues() ([]*queue, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	var preferred, avoided []*queue
+	var preferred, recent, failed []*queue
 	for _, q := range c.queues {
-		switch now := time.Now(); {
-		case q.checkUsable() != nil, now.Before(q.deniedUntil):
-		case now.Before(q.avoidUntil):
-			avoided = append(avoided, q)
+		switch hasFailed := time.Since(q.failedAt) < writeBackoff; {
+		case q.checkUsable() != nil, hasFailed && cluster.IsForbidden(q.writeErr):
+		case hasFailed:
+			failed = append(failed, q)
+		case time.Now().Before(q.newUntil):
+			recent = append(recent, q)
 		default:
 			preferred = append(preferred, q)
 		}
 	}
-	chosen := slices.Concat(preferred, avoided)
+	chosen := slices.Concat(preferred, recent, failed)
 	if len(chosen) == 0 {
 		return nil, cmp.Or(c.causeLocked(), errNotListening)
 	}

@@ -30,14 +30,12 @@ type world struct {
 	t *testing.T
 }
 
-// simulate runs a test on the brokers a and b, which do not have the topic yet.
-func simulate(t *testing.T, test func(*testing.T, world)) {
-	synctest.Test(t, func(t *testing.T) {
-		w := world{testkit.StartElasticCluster(t, "a", "b"), t}
-		delete(w.Broker("a").Topics, topic)
-		delete(w.Broker("b").Topics, topic)
-		test(t, w)
-	})
+// newWorld starts the brokers a and b, which do not have the topic yet.
+func newWorld(t *testing.T) world {
+	w := world{testkit.StartElasticCluster(t, "a", "b"), t}
+	delete(w.Broker("a").Topics, topic)
+	delete(w.Broker("b").Topics, topic)
+	return w
 }
 
 // intercept sets a hook for the requests about the topic, and counts the ones that it handles.

@@ -120,7 +120,7 @@ func (c *Channel) addQueue(found *cluster.Queue, isNew bool) {
 
 	q := &queue{Queue: found, readErr: notes.ErrUnread}
 	if isNew {
-		c.avoidLocked(q)
+		c.markNewLocked(q)
 	}
 	c.queues = append(c.queues, q)
 }

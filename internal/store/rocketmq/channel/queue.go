@@ -10,16 +10,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// writeBackoff is how long a broker that has denied a write gets no frames.
+// writeBackoff is how long a broker is the last resort after a failed write. If it has denied the
+// write, it gets no frames at all for that time.
 const writeBackoff = 10 * time.Second
 
 // queue is what a Channel knows about its queue on one broker. Channel.mu guards it.
 type queue struct {
 	*cluster.Queue
-	readErr     error     // of the last read, or notes.ErrUnread
-	writeErr    error     // with which the broker has refused the last frame
-	avoidUntil  time.Time // until then, the queue gets only the frames that no other one takes
-	deniedUntil time.Time // until then, it gets none
+	readErr  error     // of the last read, or notes.ErrUnread
+	writeErr error     // with which the broker has refused the last frame
+	failedAt time.Time // when a write last failed
+	newUntil time.Time // until then, other nodes may not be following the queue
 }
 
 // checkUsable returns the reason why it is pointless to write to q, or nil.
@@ -33,10 +34,10 @@ func (q *queue) checkUsable() error {
 	return nil
 }
 
-// avoidLocked steers frames away from a queue that is new or has just failed. The other nodes need
+// markNewLocked steers frames away from a queue that is new or was unreadable. The other nodes need
 // a route refresh to find such a queue or its new master, and then a moment to follow it.
-func (c *Channel) avoidLocked(q *queue) {
-	q.avoidUntil = time.Now().Add(2*c.opts.RouteInterval + maintainInterval)
+func (c *Channel) markNewLocked(q *queue) {
+	q.newUntil = time.Now().Add(2*c.opts.RouteInterval + maintainInterval)
 }
 
 func (c *Channel) findLocked(wanted *cluster.Queue) *queue {
@@ -55,7 +56,7 @@ func (c *Channel) noteRead(read *cluster.Queue, err error) {
 
 	q := c.findLocked(read)
 	if err != nil {
-		c.avoidLocked(q)
+		c.markNewLocked(q)
 	} else if q.readErr != nil {
 		time.AfterFunc(brokerTimeout, c.markTried) // One queue is enough if other brokers hang.
 	}
@@ -72,12 +73,8 @@ func (c *Channel) noteWrite(q *queue, err error) {
 		q.writeErr = nil
 	case outcome == remoting.TooLarge, errors.Is(err, context.Canceled): // not the broker's fault
 	case !answered, outcome == remoting.Busy: // The next frame may well succeed.
-		q.writeErr = nil
-		c.avoidLocked(q)
-	case outcome == remoting.Forbidden:
-		q.writeErr, q.deniedUntil = err, time.Now().Add(writeBackoff)
+		q.writeErr, q.failedAt = nil, time.Now()
 	default:
-		q.writeErr = err
-		c.avoidLocked(q)
+		q.writeErr, q.failedAt = err, time.Now()
 	}
 }

@@ -35,8 +35,8 @@ func expireProblems(t *health.Tracker, masters []string) {
 }
 
 // ObserveError raises the problem that an error response from RocketMQ reveals, if any. The
-// remoting client reports every error response here, so a package whose requests are delayed or
-// rejected does not have to log the cause itself.
+// remoting client reports every error response here, except for Options.OptionalTopic, so a package
+// whose requests are delayed or rejected does not have to log the cause itself.
 func ObserveError(t *health.Tracker, e *remoting.ResponseError) {
 	if e.Code == remoting.CodeServiceNotAvailable && strings.Contains(e.Remark, "disk") {
 		raise(t, health.RocketMQDiskFull, e.Addr, "", "address", e.Addr, "answer", e.Remark)

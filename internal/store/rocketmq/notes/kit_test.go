@@ -52,10 +52,14 @@ func newWorld(t *testing.T, o Options) *world {
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 
+	optional := ""
+	if o.SkipHistory {
+		optional = testTopic
+	}
 	o.Cluster = cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: t.Context(),
 		Stats: &cluster.Stats{}, Problems: health.NewTracker(nil), Clock: time.Now,
-		ProbeTopic: testTopic, QueueFailover: 10 * time.Second, RouteInterval: 5 * time.Second,
+		ProbeTopic: testTopic, OptionalTopic: optional, QueueFailover: 10 * time.Second, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, NamesReserved: func(map[string]struct{}) {},
 	})
 	t.Cleanup(o.Cluster.Tasks.Wait)

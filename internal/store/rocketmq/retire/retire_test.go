@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -261,6 +263,32 @@ func TestUsersLeaveTheBroker(t *testing.T) {
 		_, list = start()
 		if list.Count() != 1 {
 			t.Errorf("a new node has %d users", list.Count())
+		}
+	})
+}
+
+// The channel between the nodes neither holds up a retirement nor is interrupted by it.
+func TestChannelOutlivesItsOnlyBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "b")
+		n, other := w.start(), w.start()
+		var sent, received atomic.Int64
+		n.Channel().Listen(func([]byte) bool { return true })
+		other.Channel().Listen(func([]byte) bool { return received.Add(1) > 0 })
+		go func() {
+			for syncutil.Sleep(t.Context(), time.Second) {
+				sent.Add(1)
+				_ = n.Channel().Send(t.Context(), []byte("frame"))
+			}
+		}()
+
+		w.Add("c")
+		pass(15 * time.Second)
+		w.retire(n, "b", "c")
+		pass(15 * time.Second)
+		synctest.Wait()
+		if sent.Load() != received.Load() {
+			t.Errorf("%d of %d frames arrived", received.Load(), sent.Load())
 		}
 	})
 }

@@ -37,6 +37,9 @@ func (f *FakeCluster) StartProxy(t testing.TB) *FakeProxy {
 // On is like Peer.On. A nil hook removes the previous one.
 func (p *FakeProxy) On(hook func(*remotingtest.Request) bool) { p.hook.Store(&hook) }
 
+// Addr returns the address of the proxy.
+func (p *FakeProxy) Addr() string { return p.server.Addr() }
+
 // Connect returns a client of the proxy, which is closed when the test ends.
 func (p *FakeProxy) Connect(t testing.TB) *remoting.Client {
 	t.Helper()
