@@ -111,6 +111,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
 		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self
+		o.Channel = n.rocketmq.Channel()
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
 		o.ShareBans, o.Retire = n.rocketmq.Bans().Share, n.retireBroker
 	}

@@ -139,6 +139,7 @@ func TestRocketMQUnavailable(t *testing.T) {
 func TestReservedTopics(t *testing.T) {
 	for set, want := range map[string]string{
 		"staticFirstTopics=a,TBW102":    "staticFirstTopics: TBW102 is",
+		"defaultTopic=MQTT_SYS_NODES":   "defaultTopic=MQTT_SYS_NODES is reserved",
 		"staticFirstTopics=MQTT_SYS_x":  "staticFirstTopics: MQTT_SYS_x is",
 		"defaultTopic=RMQ_SYS_anything": "defaultTopic=RMQ_SYS_anything is",
 	} {
