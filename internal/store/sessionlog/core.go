@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -91,7 +92,7 @@ func (o Options) withDefaults() Options {
 		o.Now = time.Now
 	}
 	if o.NewID == nil {
-		o.NewID = randomID
+		o.NewID = newIDSource()
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -104,6 +105,14 @@ func (o Options) withDefaults() Options {
 		o.MaxPending = 64 << 20
 	}
 	return o
+}
+
+// newIDSource returns a generator of distinct IDs that have the same store.RunOf. The first one is
+// random in all of its bits, so two processes are no more likely to share an ID.
+func newIDSource() func() uint64 {
+	var last atomic.Uint64
+	last.Store(randomID())
+	return func() uint64 { return last.Add(1 << store.RunBits) }
 }
 
 func randomID() uint64 {

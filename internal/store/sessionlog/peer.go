@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
@@ -18,6 +19,10 @@ type peer struct {
 	// rules is the version of the validation rules that the node's heartbeats announce, or 0 if
 	// they announce none.
 	rules int64
+
+	// These are set when this process reads the fence. They serve Members, and are not persisted.
+	fate     store.NodeFate
+	fencedAt time.Time
 
 	// The remaining fields use this process's clock and are not persisted.
 	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
@@ -37,13 +42,14 @@ type peer struct {
 //	6	snapshots, which do not affect validation
 //	7	ordered groups; the node also never serves a guessed state
 //	8	queues that move to another broker, which does not affect validation
-//	9	quotas of units in all groups, which do not affect validation
+//	9	quotas of units in all groups, and the store.Channel, which do not affect validation
 const (
 	rules         = 9
 	snapshotRules = 6
 	orderRules    = 7
 	moveRules     = 8
 	quotaRules    = 9
+	channelRules  = 9
 )
 
 // maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
@@ -197,7 +203,10 @@ func (x *txn) applyFence(r *record) (bool, error) {
 			return false, err
 		}
 	}
-	p.fenced, p.time = true, x.rec.Time
+	p.fenced, p.time, p.fate, p.fencedAt = true, x.rec.Time, store.NodeDead, x.now
+	if r.node == node {
+		p.fate = store.NodeLeft
+	}
 	if err := x.eachOwned(node, x.orphanOne); err != nil {
 		return false, err
 	}

@@ -1,7 +1,6 @@
 package sessionlog
 
 import (
-	"encoding/hex"
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -38,10 +37,6 @@ func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 		return
 	case rec.kind == kindHeartbeat && rec.mine:
 		w.resendOvertaken(q, rec.seq, e)
-	// a node that fences itself has shut down gracefully
-	case rec.kind == kindFence && rec.accepted && rec.key != nodeKey(rec.node):
-		w.log.Warn("node declared dead because its heartbeats timed out", "queue", q, "deadNode", hex.EncodeToString([]byte(rec.key)),
-			"hint", "its clients' sessions can be taken over")
 	}
 	defer w.notifyGroups(rec, e)
 	if rec.kind == kindHeartbeat || rec.kind == kindFence {

@@ -1,0 +1,30 @@
+package store
+
+import "time"
+
+// RunBits is the number of low bits that all IDs of one run of a node have in common. A node gets a
+// new ID whenever it returns from being fenced, and these bits show that it is still the same node.
+// The IDs of version 0.5 are unrelated to each other.
+const RunBits = 40
+
+// RunOf returns the part of a node's ID that changes only at a restart.
+func RunOf(id uint64) uint64 { return id & (1<<RunBits - 1) }
+
+// NodeFate says whether a node's ID has been fenced, and by whom.
+type NodeFate byte
+
+// The values of NodeFate.
+const (
+	NodeAlive NodeFate = iota
+	NodeLeft           // it fenced itself, because it shut down or is impaired
+	NodeDead           // another node fenced it, because its heartbeats timed out
+)
+
+// NodeRecord is what the session log says about one ID of another node.
+type NodeRecord struct {
+	ID     uint64
+	Fate   NodeFate
+	Seen   time.Time // when this node last read one of its heartbeats
+	Fenced time.Time // when this node read its fence
+	TooOld bool      // its version does not use the Channel
+}

@@ -1,0 +1,79 @@
+package sessionlog
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Members lists the other nodes for operators, including the IDs whose fence this node has read.
+// current is false if this node cannot read its own heartbeats, so that the list may be outdated.
+//
+// The list comes from a single queue, because a node can have different process IDs in different
+// queues (process.go). Unlike Nodes, Members uses another queue while the first is unavailable.
+func (c *Core) Members() (all []store.NodeRecord, current bool) {
+	var chosen nodeTable
+	fences := map[uint64]peer{} // by process ID
+	for q := range c.queues {
+		table := c.queues[q].copyNodeTable()
+		if q == 0 || (!chosen.current && table.readAt.After(chosen.readAt)) {
+			chosen = table
+		}
+		for _, p := range table.peers {
+			if p.fenced && fences[p.process].fate != store.NodeLeft {
+				fences[p.process] = p
+			}
+		}
+	}
+
+	for _, p := range chosen.peers {
+		if fence, found := fences[p.process]; found && c.overrules(&fence, &p) {
+			p.fate, p.fencedAt = fence.fate, fence.fencedAt
+		}
+		all = append(all, store.NodeRecord{
+			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: p.last != none && p.rules < channelRules,
+		})
+	}
+	slices.SortFunc(all, func(a, b store.NodeRecord) int { return cmp.Compare(a.ID, b.ID) })
+	return all, chosen.current
+}
+
+// overrules reports whether a process's fence in one queue says more than its entry p in another.
+// A queue that returns from an outage still lists the nodes that ended meanwhile, and then declares
+// them dead even if they left. But a node that timed out in only one queue is still running.
+func (c *Core) overrules(fence, p *peer) bool {
+	if fence.fate == store.NodeLeft {
+		return p.fenced || fence.time >= p.time
+	}
+	return fence.time-p.time > 2*c.opts.HeartbeatInterval.Milliseconds()
+}
+
+// nodeTable is a copy of what one queue knows about the other nodes.
+type nodeTable struct {
+	peers   []peer
+	readAt  time.Time // when this node last read its own heartbeat
+	current bool
+}
+
+func (qu *queue) copyNodeTable() nodeTable {
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	if !qu.serving { // the table describes some moment in the past
+		return nodeTable{}
+	}
+
+	table := nodeTable{readAt: qu.heartbeats.lastReadAt, current: qu.readsOwnHeartbeatsLocked(qu.opts.Now())}
+	self := store.RunOf(qu.writer.nodeID(qu.number))
+	for id, p := range qu.peers {
+		// a snapshot does not say who fenced a node
+		if store.RunOf(id) == self || (p.fenced && p.fate == store.NodeAlive) {
+			continue
+		}
+		entry := *p
+		entry.process = cmp.Or(p.process, id)
+		table.peers = append(table.peers, entry)
+	}
+	return table
+}
