@@ -35,6 +35,8 @@ type console struct {
 	admin    *admin.Admin
 	active   atomic.Pointer[admin.Admin] // admin, while it is open
 	identity *server.Identity            // nil without TLS
+
+	cluster atomic.Pointer[admin.Cluster] // for the metrics, which outlast active
 }
 
 // maxWaitingRequests limits the calls to POST /request on a node with plenty of memory.
@@ -108,7 +110,8 @@ func (n *Node) activateConsole(ctx context.Context) {
 	n.settings.set(n.cfg.Settings, nil)
 	o.Settings = n.settings.list
 	if n.rocketmq != nil {
-		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
+		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.rocketmq.SessionLog().Members
+		o.Console, o.ConsoleLocal = n.announcedConsole()
 		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.Channel = n.rocketmq.Channel()
@@ -121,6 +124,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	c.server.AllowRequests(n.server.Lender(int(o.RequestBytes / admin.RequestSize)))
 	c.admin = admin.New(o)
 	c.active.Store(c.admin)
+	c.cluster.Store(c.admin.Cluster())
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, n.log) }))
 	mux.Handle("/", makeHandlerOnDemand(func() http.Handler {
@@ -187,19 +191,19 @@ func (n *Node) queues() (all []admin.Queue) {
 	return all
 }
 
-func (n *Node) otherNodes() (all []admin.Node) {
-	for _, other := range n.rocketmq.Nodes() {
-		all = append(all, admin.Node{Name: admin.PeerName(other.ID), Seen: &other.Seen})
-	}
-	return all
-}
-
 // deactivateConsole disconnects the console from the components that are about to be closed.
 func (n *Node) deactivateConsole() {
 	if n.console.admin != nil {
 		n.console.server.Use(pages.Waiting(n.checkReadiness))
 		n.console.active.Store(nil)
-		n.console.admin.Close()
+		n.console.admin.BeginStop()
+	}
+}
+
+// leaveCluster stops answering the other nodes. It must be called before the store is closed.
+func (n *Node) leaveCluster() {
+	if c := n.console.cluster.Load(); c != nil {
+		c.Close()
 	}
 }
 

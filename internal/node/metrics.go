@@ -83,6 +83,9 @@ func (n *Node) snapshot() *metrics.Snapshot {
 			Discarded: n.router.Unmatched(), IndexBytes: r.IndexBytes(), Unavailable: r.Accepting() != nil,
 			SessionLag: int64(sessionLag.Seconds()), RetainedLag: int64(retainedLag.Seconds()),
 		}
+		if c := n.console.cluster.Load(); c != nil {
+			s.RocketMQ.Nodes = c.Stats()
+		}
 	}
 	return s.Snapshot()
 }

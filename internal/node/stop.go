@@ -15,7 +15,7 @@ const finalWait = time.Second
 //  1. The bridges stop, and the listeners stop accepting connections. Clients are disconnected with
 //     0x8B over the course of drainTime, each after the end of its session has been written.
 //  2. Data queued for the clients is flushed, and session ends that took too long are written.
-//  3. The remaining client events are passed to the store.
+//  3. The remaining client events are passed to the store, and the node stops answering its peers.
 //  4. The store is closed. On RocketMQ, it waits for messages in flight and closes the session log.
 //  5. The connections to RocketMQ are closed.
 //  6. The metrics port is closed. Until then, health checks report that the broker is stopping.
@@ -38,6 +38,7 @@ func (n *Node) stopServing() error {
 	n.program.stop(early)
 	clientsErr := n.closeClients(early)
 	n.closeEvents(early)
+	n.leaveCluster()
 	closed := n.closeStore(time.Until(until))
 	if n.client != nil {
 		n.client.Close()

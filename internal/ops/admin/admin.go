@@ -97,13 +97,16 @@ type Options struct {
 	Queues func() []Queue
 	// ReadDelays lists those in which it is behind. It is nil on a standalone node.
 	ReadDelays func() []store.ReadDelay
-	// Peers lists the other nodes that share the store. It is nil on a standalone node.
-	Peers func() []Node
+	// Peers is sessionlog.Core.Members. It is nil on a standalone node.
+	Peers func() (others []store.NodeRecord, current bool)
 	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
 	// node.
 	PeerID func() uint64
 	// Channel reaches the other nodes. It is nil on a standalone node.
 	Channel store.Channel
+	// Console and ConsoleLocal are announced to the other nodes; see NodeReport.
+	Console      string
+	ConsoleLocal bool
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.
@@ -158,6 +161,13 @@ func New(o Options) *Admin {
 // store are closed.
 func (a *Admin) Close() {
 	a.cluster.Close()
+	a.BeginStop()
+}
+
+// BeginStop is like Close, but keeps announcing this node and answering the others while its
+// clients are disconnected. The caller must then call Cluster.Close instead of Close.
+func (a *Admin) BeginStop() {
+	a.cluster.announceStop()
 	a.opts.Problems.Close()
 	a.purger.cancel()
 	a.replies.close()

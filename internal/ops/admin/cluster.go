@@ -8,7 +8,7 @@ import "github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
 type Cluster struct {
 	local    *Admin
 	exchange *peers.Exchange // nil without Options.Channel
-	roster   roster
+	membership
 }
 
 // Cluster returns the view of all nodes.
@@ -32,11 +32,14 @@ func (c *Cluster) start(a *Admin) {
 		Status: func() any { return c.status() }, Heard: c.hear,
 	})
 	c.exchange.Start()
+	c.startWatching()
 }
 
 // Close stops announcing this node and answering the others. It is idempotent.
 func (c *Cluster) Close() {
 	if c.exchange != nil {
+		c.stopping.Store(true)
+		c.stopWatching()
 		c.exchange.Close()
 	}
 }

@@ -66,7 +66,7 @@ func (e *explainer) checkWaits() bool {
 		}
 		e.step("delivery", "the latest messages on this topic are not affected, but %s", e.a.describeWait(t, e.now).Text)
 	}
-	if e.id == "" && e.a.opts.Peers != nil && len(e.a.opts.Peers()) > 0 {
+	if e.id == "" && len(e.a.Nodes()) > 1 {
 		e.step("delivery", "only the subscribers, bridges and webhooks on this node were checked for waiting messages")
 	}
 	return true

@@ -11,20 +11,43 @@ import (
 // Node is one of the nodes that share the store.
 type Node struct {
 	Name string     `json:"name" doc:"The name of this node, or the numeric ID of another node."`
-	ID   string     `json:"id,omitempty" doc:"The name under which the other nodes list this one. It changes at a restart. Present only for the node that answered, and only on RocketMQ."`
+	ID   string     `json:"id,omitempty" doc:"The node's ID. It changes at a restart, and when the node returns after being dead or impaired. Absent on a standalone broker."`
 	Self bool       `json:"self" doc:"True for the node that answered the request."`
-	Seen *time.Time `json:"seen,omitempty" doc:"When this node last heard from the other node."`
+	Seen *time.Time `json:"seen,omitempty" doc:"When this node last read a heartbeat of the other node."`
+
+	NodeName  string     `json:"nodeName,omitempty" doc:"The node's name, which other nodes may have too. Absent if it is not known."`
+	State     NodeState  `json:"state,omitempty" enum:"running,stopping,impaired,old,silent,dead" doc:"impaired: it leaves its clients to the other nodes. old: its version is too old to answer. silent: it is alive, but its announcements do not arrive. dead: its heartbeats timed out within the last hour. Absent on a standalone broker."`
+	Reason    string     `json:"reason,omitempty" doc:"Why the node cannot be asked. For this node, why its knowledge of the others may be out of date."`
+	Announced *time.Time `json:"announced,omitempty" doc:"When this node received the other node's last announcement."`
+	Stale     bool       `json:"stale,omitempty" doc:"The load and the problems are no longer current, and are not in the totals."`
+	NodeReport
 }
 
-// Nodes returns this node and the other nodes that it believes to be alive.
-func (a *Admin) Nodes() []Node {
-	all := []Node{{Name: a.opts.Node, Self: true}}
-	if a.opts.PeerID != nil {
-		all[0].ID = PeerName(a.opts.PeerID())
+// Ref identifies a node of a cluster.
+func (n *Node) Ref() NodeRef { return NodeRef{ID: n.ID, Name: n.NodeName} }
+
+// ConsoleText says where the node's console is, or returns "" if that is not known.
+func (n *Node) ConsoleText() string {
+	switch {
+	case n.ConsoleLocal:
+		return n.Console + " (loopback only)"
+	case n.Console == "" && n.Version != "":
+		return "off"
 	}
-	if a.opts.Peers != nil {
-		all = append(all, a.opts.Peers()...)
+	return n.Console
+}
+
+// Nodes returns the names and IDs of this node and the other live nodes. Cluster.Nodes has the
+// details.
+func (a *Admin) Nodes() (all []Node) {
+	if a.cluster.IsStandalone() {
+		return []Node{{Name: a.opts.Node, Self: true}}
 	}
+
+	for _, m := range a.cluster.members() {
+		all = append(all, Node{Name: m.ID, ID: m.ID, NodeName: m.Name, Self: m.self})
+	}
+	all[0].Name = a.opts.Node
 	return all
 }
 

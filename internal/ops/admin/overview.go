@@ -30,6 +30,8 @@ type Overview struct {
 	ReceiptsDropped int64 `json:"receiptsDropped" doc:"Receipts since startup that the store refused or was too slow for."`
 
 	Rates Rates `json:"rates" doc:"This node's recent traffic."`
+
+	Cluster *ClusterTotals `json:"cluster,omitempty" doc:"The totals of all nodes. Absent on a standalone broker."`
 }
 
 // Rates are per-second averages over the last 5 to 15 s.
@@ -63,8 +65,9 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 }
 
 // Overview returns the health and load of the node.
-func (a *Admin) Overview() Overview {
-	now, before := a.takeSnapshots()
+func (a *Admin) Overview() Overview { return a.overviewOf(a.takeSnapshots()) }
+
+func (a *Admin) overviewOf(now, before sample) Overview {
 	started := a.clock().Correct(a.opts.Started)
 	o := Overview{Node: a.opts.Node, Version: version.String(), Started: started, Store: "embedded", Problems: a.problems(&now)}
 	o.Health = healthOf(o.Problems)

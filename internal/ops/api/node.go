@@ -15,16 +15,17 @@ func (api *API) nodeRoutes() {
 	route(api, operation{
 		scope: thisNode,
 		right: operator.View, method: http.MethodGet, path: "/overview",
-		summary: "Get this node's health, problems, counts and rates",
+		summary: "Get this node's health, problems, counts and rates, and the totals of its cluster",
 	}, func(ctx context.Context, _ *nothing) (admin.Overview, error) {
-		return guardOverview(ctx, api.admin.Overview()), nil
+		overview, _ := api.admin.Cluster().Overview()
+		return guardOverview(ctx, overview), nil
 	})
 	route(api, operation{
 		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/nodes",
 		summary: "List the nodes that share the store",
 	}, func(context.Context, *nothing) ([]admin.Node, error) {
-		return api.admin.Nodes(), nil
+		return api.admin.Cluster().Nodes(), nil
 	})
 	route(api, operation{
 		scope: thisNode,

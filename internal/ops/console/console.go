@@ -59,6 +59,9 @@ func New(o Options) *Console {
 	c.handleView("/delayed", c.delayed)
 	c.handleView("/bridges", c.bridges)
 	c.handleView("/storage", c.storage)
+	if !c.Admin.Cluster().IsStandalone() {
+		c.handleView(nodesPath, c.nodes)
+	}
 	c.handleView("/settings", c.settings)
 	c.handle("GET /docs/{page...}", operator.ViewUsers, c.manual) // every role that has a page
 	c.handleView("/search", c.search)
@@ -179,6 +182,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, p page) {
 	f := &frame{Node: c.Node, Who: operator.CallerOf(r.Context()), Login: c.Access.NeedsLogin(), Note: notes[r.URL.Query().Get("note")]}
+	f.Clustered = !c.Admin.Cluster().IsStandalone()
 	respond(w, status, f.render(p))
 }
 

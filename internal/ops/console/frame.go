@@ -26,6 +26,8 @@ type frame struct {
 	Who   operator.Caller
 	Login bool // the console requires a login
 	Note  string
+
+	Clustered bool
 }
 
 // notes are the confirmations shown after an action, keyed by the note query parameter.
@@ -62,6 +64,7 @@ var menu = []menuEntry{
 	{"Explain", "/why"},
 	{"Trace", "/follow"},
 	{"Test client", "/try"},
+	{"Nodes", nodesPath},
 	{"Storage", "/storage"},
 	{"Settings", "/settings"},
 	{"Manual", manualIndex},
@@ -96,6 +99,9 @@ func (f *frame) navigation(current string) node {
 			el("kbd", attr("aria-hidden", "true"), "/"))),
 		when(f.Login, el("form.who", postTo("/logout"), el("span", f.Who.Name), " ", el("button.quiet", "Log out"))),
 		el("nav", attr("aria-label", "Pages"), each(menu, func(e *menuEntry) node {
+			if e.path == nodesPath && !f.Clustered {
+				return nil
+			}
 			return when(mayView || (e.path == usersPath && f.Who.Role.May(operator.ViewUsers)),
 				el("a", href(e.path), when(e.path == current, attr("aria-current", "page")), e.title))
 		})),

@@ -12,7 +12,6 @@ func (p *storagePage) render(bool) content {
 		when(len(p.Brokers) > 0, el("h2", "RocketMQ brokers"),
 			table("table.list", headings("Broker", "Address", "State"), each(p.Brokers, brokerRow)),
 			el("p.faint", "Since startup: ", count(p.Refused), " messages refused, ", count(p.Resent), " requests resent.")),
-		when(len(p.Nodes) > 1, el("h2", "Nodes"), table("table.list", headings("Node", "Last seen"), each(p.Nodes, nodeRow))),
 	))}
 }
 
@@ -43,18 +42,6 @@ func brokerRow(b *admin.Broker) node {
 		state = el("span.state.online", "available")
 	}
 	return el("tr", cell("Broker", el("b", b.Name)), cell("Address", b.Address), cell("State", state))
-}
-
-func nodeRow(n *admin.Node) node {
-	seen := ""
-	switch {
-	case n.Self:
-		seen = "this node"
-	case n.Seen != nil:
-		seen = ago(*n.Seen) + " ago"
-	}
-	return el("tr", cell("Node", el("span", el("b", n.Name), when(n.ID != "", el("small", n.ID, " on the other nodes")))),
-		cell("Last seen", seen))
 }
 
 func (p *settingsPage) render(bool) content {

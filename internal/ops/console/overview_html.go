@@ -9,11 +9,11 @@ import (
 
 func (p *overviewPage) render(isOperator bool) content {
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		p.health(isOperator), p.figures(), p.history(),
+		p.health(isOperator), clusterLine(p.Cluster), p.figures(), p.history(),
 		el("div.columns", el("section", p.topClients()), el("section", el("h2", "Busiest topics"), p.topTopics())),
 		el("p.foot", p.Version, ", started ", ago(p.Started), " ago. ", capital(p.Durability),
 			". The rates at the top are averages over the last ", seconds(p.Rates.Seconds), ".",
-			when(len(p.Nodes) > 1, " ", len(p.Nodes), " nodes share the store. Persistent sessions are counted across all of them, "+
+			when(p.Cluster != nil, " Persistent sessions and the totals are counted across all nodes, "+
 				"and the other figures are for this node only.")),
 	)}
 }

@@ -16,7 +16,6 @@ const (
 
 type overviewPage struct {
 	admin.Overview
-	Nodes     []admin.Node
 	Slowest   []admin.Busy
 	Busiest   []admin.Busy
 	TopTopics []admin.Loud
@@ -26,8 +25,9 @@ type overviewPage struct {
 }
 
 func (c *Console) overview(r *http.Request) (page, error) {
+	overview, _ := c.Admin.Cluster().Overview()
 	p := &overviewPage{
-		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
+		Overview: overview, Day: r.URL.Query().Get("span") == "day",
 		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
 	}
 	if len(p.Slowest) == 0 {
@@ -80,13 +80,10 @@ func (c *Console) bridges(*http.Request) (page, error) {
 	return bridgesPage(c.Admin.Bridges()), nil
 }
 
-type storagePage struct {
-	admin.Storage
-	Nodes []admin.Node
-}
+type storagePage struct{ admin.Storage }
 
 func (c *Console) storage(*http.Request) (page, error) {
-	return &storagePage{c.Admin.Storage(), c.Admin.Nodes()}, nil
+	return &storagePage{c.Admin.Storage()}, nil
 }
 
 // settingsPage separates the settings that were set explicitly from the defaults.

@@ -10,20 +10,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// Nodes holds the nodes commands.
-type Nodes struct {
-	List nodesList `cmd:"" default:"withargs" aliases:"ls" help:"List the nodes that share the store (the default)."`
-}
-
-type nodesList struct{}
-
-// Execute implements Command.
-func (*nodesList) Execute(ctx context.Context, e *Env) error {
-	return view[admin.Node]{"NODE SELF LAST-SEEN", func(n *admin.Node) []string {
-		return []string{n.Name + when(n.ID != "", " ("+n.ID+")"), yesNo(n.Self), timestamp(n.Seen)}
-	}, "No nodes."}.printArray(ctx, e, "/nodes", nil)
-}
-
 // Groups holds the groups commands.
 type Groups struct {
 	List groupsList `cmd:"" default:"withargs" aliases:"ls" help:"List the shared subscription groups (the default)."`

@@ -25,7 +25,8 @@ const (
 // Help returns the text that is printed after the usage line.
 func (*Status) Help() string {
 	return "Exits with status 0 if the node is healthy, 3 if it serves clients but has a problem, " +
-		"and 1 if it does not serve clients, does not accept messages, or cannot be reached."
+		"and 1 if it does not serve clients, does not accept messages, or cannot be reached. " +
+		"In a cluster, the other nodes are listed too, but do not affect the exit status."
 }
 
 // Execute implements Command.
@@ -60,7 +61,16 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 		perSecond(r.Received), perSecond(r.Sent), perSecond(r.PublishesRefused), perSecond(r.Dropped))
 	d.addf("Connections", "accepted %s/s, refused %s/s", perSecond(r.Connects), perSecond(r.Refused))
 	d.addf("Delivery", "%s catching up, largest lag %s, %s unacknowledged", number(o.Behind), number(o.Lag), number(o.Unacknowledged))
-	return cmp.Or(e.describe(found, d), result)
+	if err := e.describe(found, d); err != nil || e.JSON || o.Cluster == nil {
+		return cmp.Or(err, result)
+	}
+
+	e.API.TakeNotes() // they say that the overview omits the nodes that follow
+	var nodes []admin.Node
+	if err := e.API.Get(ctx, "/nodes", nil, &nodes); err != nil {
+		return err
+	}
+	return cmp.Or(e.write("\n"), e.printCluster(nodes, false), result)
 }
 
 // Stats is the stats command.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -66,6 +67,7 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client) (*topStats, e
 	if err := a.Get(ctx, "/nodes", nil, &found.Nodes); err != nil {
 		return nil, err
 	}
+	found.Nodes = slices.DeleteFunc(found.Nodes, func(n admin.Node) bool { return n.State == admin.NodeDead })
 	if err := a.Get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}},
 		&found.Clients); err != nil || len(found.Clients) > 0 {
 		return &found, err

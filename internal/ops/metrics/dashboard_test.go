@@ -104,6 +104,7 @@ func rows() []struct {
 		{"RocketMQ: sessions", rocketmqSessions()},
 		{"RocketMQ: retained messages", rocketmqRetained()},
 		{"RocketMQ: cluster", rocketmqCluster()},
+		{"RocketMQ: nodes", rocketmqNodes()},
 	}
 }
 

@@ -86,7 +86,7 @@ func families() []family {
 	for _, group := range [][]family{
 		nodeHealth(), connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(),
 		catchUp(), storeLog(), storeDisk(),
-		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
+		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(), rocketmqNodes(),
 	} {
 		all = append(all, group...)
 	}

@@ -85,7 +85,7 @@ func TestSeriesAreFixed(t *testing.T) {
 		return n
 	}
 	if empty, full := count(Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}, Events: &events.Stats{}}),
-		count(busy); empty != full || empty > 195 {
+		count(busy); empty != full || empty > 205 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }
@@ -104,7 +104,7 @@ func TestRocketMQ(t *testing.T) {
 		t.Errorf("%d families without RocketMQ", n)
 	}
 	if n, want := of(Sources{RocketMQ: &RocketMQ{}}), len(rocketmqSending())+len(rocketmqReading())+
-		len(rocketmqSessions())+len(rocketmqRetained())+len(rocketmqCluster()); n != want {
+		len(rocketmqSessions())+len(rocketmqRetained())+len(rocketmqCluster())+len(rocketmqNodes()); n != want {
 		t.Errorf("%d families with RocketMQ, want %d", n, want)
 	}
 }

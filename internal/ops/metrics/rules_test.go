@@ -16,7 +16,15 @@ type rule struct {
 }
 
 // rules returns the alerting rules.
-func rules() []rule { return append(metricRules(), problemRule()) }
+func rules() []rule { return append(metricRules(), deathRule(), problemRule()) }
+
+// deathRule fires once for a cluster, although every surviving node counts the death.
+func deathRule() rule {
+	return rule{
+		"NodeDied", "count by (job, namespace) (" + hasGrown("rocketmqtt_rocketmq_node_deaths_total") + ")", "0m", "warning",
+		"A node of a cluster was declared dead.", "Run rocketmqtt nodes to see which one, and read the end of its log.",
+	}
+}
 
 // problemRule leaves out the problems that have a rule of their own, which would page twice.
 // The range spans the gaps of a problem such as SlowDisk, which shows only around a write.

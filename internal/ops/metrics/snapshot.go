@@ -52,6 +52,7 @@ type RocketMQ struct {
 	Sessions *sessionlog.Stats
 	Retained *retained.Stats // nil if retained messages are disabled
 	Client   remoting.Stats
+	Nodes    Nodes
 
 	SessionLag, RetainedLag int64 // of the system logs, in seconds
 
@@ -81,6 +82,7 @@ func (s Sources) Snapshot() *Snapshot {
 	if s.RocketMQ != nil {
 		r := *s.RocketMQ
 		r.Store, r.Sessions, r.Retained = orZero(r.Store), orZero(r.Sessions), orZero(r.Retained)
+		r.Nodes.Exchange = orZero(r.Nodes.Exchange)
 		s.RocketMQ = &r
 	}
 	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, series: map[string][]series{}}

@@ -44,14 +44,15 @@ func (b *Broker) countPeersHeardSince(since time.Time) (count int, err error) {
 	}
 
 	var nodes []struct {
-		Self bool
-		Seen time.Time
+		Self  bool
+		Seen  time.Time
+		State string
 	}
 	if err := json.Unmarshal(out, &nodes); err != nil {
 		return 0, fmt.Errorf("%w: %s", err, out)
 	}
 	for _, n := range nodes {
-		if !n.Self && n.Seen.After(since) {
+		if !n.Self && n.State != "dead" && n.Seen.After(since) {
 			count++
 		}
 	}

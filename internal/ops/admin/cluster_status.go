@@ -1,0 +1,170 @@
+package admin
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+)
+
+// status is what a node announces. It is a format between releases.
+type status struct {
+	Name     string `json:"name"`
+	Stopping bool   `json:"stopping,omitempty"`
+	NodeReport
+}
+
+// NodeReport is what a node of a cluster says about itself.
+type NodeReport struct {
+	Version         string     `json:"version,omitempty" doc:"The version of rocketmqtt that the node runs."`
+	Started         *time.Time `json:"started,omitempty" doc:"When the node started, by its own clock."`
+	Console         string     `json:"console,omitempty" doc:"The URL of the node's console and API. Absent if its console is off."`
+	ConsoleLocal    bool       `json:"consoleLocal,omitempty" doc:"The console is reachable only from the node's own machine."`
+	Health          string     `json:"health,omitempty" enum:"well,look,ill" doc:"As in GET /overview. Absent if it is not known, or the node is stopping."`
+	Problems        []Problem  `json:"problems,omitempty" doc:"The node's problems, which may be shortened. They have no response and no link."`
+	ProblemsOmitted int        `json:"problemsOmitted,omitempty" doc:"The number of further problems, which the node's own GET /overview lists."`
+	Load            *Load      `json:"load,omitempty" doc:"The node's counts and rates."`
+}
+
+// Load holds the figures that each node counts for itself.
+type Load struct {
+	Clients        int64 `json:"clients" doc:"Connected clients."`
+	Subscriptions  int64 `json:"subscriptions" doc:"Subscriptions of connected clients."`
+	Behind         int64 `json:"behind" doc:"Clients and groups that are catching up from the log. A group counts once for each node on which it is behind."`
+	Lag            int64 `json:"lag" doc:"The largest lag among them, in log records."`
+	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged yet."`
+	Rates          Rates `json:"rates" doc:"The recent traffic."`
+}
+
+const (
+	// Every node reads every announcement, so the problems in one are limited in number and in the
+	// size of their JSON.
+	maxAnnouncedProblems = 8
+	maxProblemBytes      = 1600
+	// maxCountedClients is the number of clients that a node visits just for an announcement. With
+	// more, it announces the counts of History's last sample.
+	maxCountedClients = 10_000
+	// maxRate is far above any real rate. It keeps a sum finite, which JSON requires.
+	maxRate = 1e15
+)
+
+func (c *Cluster) status() status {
+	o, latest := &c.local.opts, c.local.sampleForStatus()
+	overview := c.local.overviewOf(latest, o.History.sampleBefore(latest.at, minRateInterval))
+	return status{Name: o.Node, Stopping: c.stopping.Load(), NodeReport: c.report(&overview)}
+}
+
+func (a *Admin) sampleForStatus() sample {
+	now := time.Now()
+	latest := a.opts.History.sampleBefore(now, 0)
+	isRecent := now.Sub(latest.at) <= 2*RecordInterval // History gets no samples during a shutdown
+	if isRecent && latest.s.Value("sessions_connected") > maxCountedClients {
+		return latest
+	}
+	return sample{at: now, s: a.opts.Snapshot()}
+}
+
+func (c *Cluster) report(o *Overview) NodeReport {
+	r := NodeReport{Version: o.Version, Started: &o.Started, Load: &Load{
+		Clients: o.Clients, Subscriptions: o.Subscriptions, Behind: o.Behind, Lag: o.Lag, Unacknowledged: o.Unacknowledged, Rates: o.Rates,
+	}}
+	r.Console, r.ConsoleLocal = c.local.opts.Console, c.local.opts.ConsoleLocal
+	if !c.stopping.Load() { // a node that stops refuses clients, which is not a problem
+		r.Health, r.Problems = o.Health, summarizeProblems(o.Problems)
+		r.ProblemsOmitted = len(o.Problems) - len(r.Problems)
+	}
+	return r
+}
+
+// ReachableConsole returns the URL of the console, unless it is of no use on another machine.
+func (r *NodeReport) ReachableConsole() string {
+	if r.ConsoleLocal {
+		return ""
+	}
+	return r.Console
+}
+
+func (r *NodeReport) isImpaired() bool {
+	return slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.Is(health.NodeImpaired) })
+}
+
+// summarizeProblems returns the problems that fit into an announcement. It prefers the first one of
+// each kind, so that twenty failed bridges do not hide an expired certificate.
+func summarizeProblems(all []Problem) []Problem {
+	var firsts, repeats []Problem
+	seen := map[string]bool{}
+	for _, p := range all {
+		if seen[p.Name] {
+			repeats = append(repeats, p)
+		} else {
+			firsts, seen[p.Name] = append(firsts, p), true
+		}
+	}
+
+	chosen := slices.Concat(firsts, repeats)[:min(len(all), maxAnnouncedProblems)]
+	for i := range chosen {
+		chosen[i] = withoutSecrets(chosen[i])
+	}
+
+	for limit := maxProblemBytes; limit > 0; limit = limit * 3 / 4 {
+		for i := range chosen {
+			p := &chosen[i]
+			if len(p.Text) > limit {
+				p.Text = strings.ToValidUTF8(p.Text[:limit], "") + "…"
+			}
+			if len(p.Hint) > limit { // half a remedy could mislead
+				p.Hint = ""
+			}
+		}
+		if encoded, _ := json.Marshal(chosen); len(encoded) <= maxProblemBytes {
+			break
+		}
+	}
+	return slices.Clone(chosen)
+}
+
+var (
+	// urlInText captures the scheme and the host of a URL. Any other part can hold a token.
+	urlInText = regexp.MustCompile(`(\w+://)(?:[^\s/"]*@)?([^\s/?#"]*)[^\s"]*`)
+	// consoleURL matches the URLs that are safe to link to.
+	consoleURL = regexp.MustCompile(`^https?://[\w.:\[\]-]+$`)
+)
+
+func withoutSecrets(p Problem) Problem {
+	if p.Is(health.ConfigurationNotReloaded) || p.Is(health.FileNotReloaded) { // the cause may quote the file
+		p.Text, _, _ = strings.Cut(p.Text, ": ")
+	}
+	return Problem{
+		Name: cloneTruncated(p.Name), Critical: p.Critical,
+		Text: urlInText.ReplaceAllString(p.Text, "$1$2"), Hint: urlInText.ReplaceAllString(p.Hint, "$1$2"),
+	}
+}
+
+// parseStatus decodes an announcement, and applies the limits that its sender should have applied.
+// The texts still have to be escaped where they are shown.
+func parseStatus(encoded []byte) (s status, ok bool) {
+	if json.Unmarshal(encoded, &s) != nil {
+		return s, false
+	}
+
+	s.Name, s.Version = cloneTruncated(s.Name), cloneTruncated(s.Version)
+	if len(s.Console) > maxText || !consoleURL.MatchString(s.Console) {
+		s.Console = ""
+	}
+	if !slices.Contains([]string{HealthOK, HealthWarning, HealthCritical}, s.Health) {
+		s.Health = ""
+	}
+	if s.Load != nil {
+		for _, rate := range s.Load.Rates.perSecond() {
+			*rate = min(max(*rate, 0), maxRate)
+		}
+	}
+	s.ProblemsOmitted += max(len(s.Problems)-maxAnnouncedProblems, 0)
+	s.Problems = summarizeProblems(s.Problems)
+
+	_, err := json.Marshal(s.Started) // some times that can be decoded cannot be encoded
+	return s, err == nil
+}

@@ -1,0 +1,89 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Nodes holds the nodes commands.
+type Nodes struct {
+	List nodesList `cmd:"" default:"withargs" aliases:"ls" help:"List the nodes that share the store (the default)."`
+}
+
+type nodesList struct{}
+
+// Execute implements Command.
+func (*nodesList) Execute(ctx context.Context, e *Env) error {
+	var all []object[admin.Node]
+	if err := e.API.Get(ctx, "/nodes", nil, &all); err != nil {
+		return err
+	}
+	// A standalone broker and a node of version 0.5 report no state.
+	if e.JSON || len(all) == 0 || all[0].value.State == "" {
+		return view[admin.Node]{"NODE SELF LAST-SEEN", func(n *admin.Node) []string {
+			return []string{n.Name + when(n.ID != "", " ("+n.ID+")"), yesNo(n.Self), timestamp(n.Seen)}
+		}, "No nodes."}.printAll(e, all)
+	}
+
+	var nodes []admin.Node
+	for i := range all {
+		nodes = append(nodes, all[i].value)
+	}
+	return e.printCluster(nodes, true)
+}
+
+// printCluster prints a table of the nodes, followed by the totals and what is wrong with each
+// node.
+func (e *Env) printCluster(nodes []admin.Node, withOwnProblems bool) error {
+	totals := admin.TotalsOf(nodes)
+	var d details
+	d.add("Cluster", totals.Summary())
+	d.addf("Total", "%s with %s; messages in %s/s, out %s/s", termtext.Plural(totals.Clients, "client"),
+		termtext.Plural(totals.Subscriptions, "subscription"), perSecond(totals.Rates.Received), perSecond(totals.Rates.Sent))
+	d.add("Not counted", totals.OmittedLabels())
+
+	var t table
+	t.add("NODE", "SELF", "STATE", "HEALTH", "CLIENTS", "IN/s", "OUT/s", "VERSION", "UPTIME", "LAST-SEEN", "CONSOLE")
+	for i := range nodes {
+		n := &nodes[i]
+		t.add(nodeCells(n)...)
+		d.add("Note", when(n.Reason != "", n.Ref().Label()+": "+n.Reason))
+		if n.Stale && n.Load != nil {
+			d.addf("  Last report", "%s ago, with %s", age(n.Announced), termtext.Plural(n.Load.Clients, "client"))
+		}
+		if withOwnProblems || !n.Self {
+			d.addNodeProblems(n)
+		}
+	}
+
+	if err := e.write(t.flush() + "\n"); err != nil {
+		return err
+	}
+	return e.describe(nodes, d)
+}
+
+func nodeCells(n *admin.Node) []string {
+	var clients, in, out, uptime string
+	if l := n.Load; l != nil && !n.Stale {
+		clients, in, out, uptime = number(l.Clients), perSecond(l.Rates.Received), perSecond(l.Rates.Sent), age(n.Started)
+	}
+	health := map[string]string{admin.HealthOK: "healthy", admin.HealthWarning: "degraded", admin.HealthCritical: "failing"}[n.Health]
+	return []string{
+		n.Ref().Label(), yesNo(n.Self), n.State.Text(), health, clients, in, out, n.Version, uptime, age(n.Seen), n.ConsoleText(),
+	}
+}
+
+func (d *details) addNodeProblems(n *admin.Node) {
+	label := "Problem on"
+	if n.Stale {
+		label = "Past problem on"
+	}
+	for _, p := range n.Problems {
+		d.add(label, join(": ", n.Ref().Label(), p.Name, p.Text))
+		d.add("  Remedy", p.Hint)
+	}
+	d.add(label, when(n.ProblemsOmitted > 0, fmt.Sprintf("%s: %d more; run rocketmqtt status there", n.Ref().Label(), n.ProblemsOmitted)))
+}
