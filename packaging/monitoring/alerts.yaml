@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "RocketMQ contains messages that cannot be read."
           description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the node's log for the queue and the offset."
+      - alert: RocketmqttNodeDied
+        expr: 'count by (job, namespace) (increase(rocketmqtt_rocketmq_node_deaths_total[10m]) > 0 or (rocketmqtt_rocketmq_node_deaths_total > 0 unless rocketmqtt_rocketmq_node_deaths_total == last_over_time(rocketmqtt_rocketmq_node_deaths_total[1d] offset 10m)) or (rocketmqtt_rocketmq_node_deaths_total > 0 and on (job, instance) time() - process_start_time_seconds < 600))'
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of a cluster was declared dead."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt nodes to see which one, and read the end of its log."
       - alert: RocketmqttProblem
         expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
         for: 5m

@@ -39,7 +39,7 @@ func Config(t testing.TB, dataDir string, settings ...string) *config.Config {
 // Options configure a Node. The zero value is valid.
 type Options struct {
 	// Control can replace the disk and the system clock. The harness sets its fields Ready and
-	// Reload, and on the fake clock also the network.
+	// Reload, and on the fake clock also the network, except for a Host.Dial that is set.
 	Control node.Control
 }
 
@@ -86,7 +86,10 @@ func Launch(t testing.TB, cfg *config.Config, o Options) *Node {
 	}
 	if testutil.OnFakeClock() {
 		host := memnet.Localhost(t)
-		control.Host.Listen, control.Host.Dial = host.Listen, host.Dial
+		control.Host.Listen = host.Listen
+		if control.Host.Dial == nil {
+			control.Host.Dial = host.Dial
+		}
 	}
 	log := slog.New(slog.NewTextHandler(&n.log, nil))
 

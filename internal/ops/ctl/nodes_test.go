@@ -1,0 +1,45 @@
+package ctl_test
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// The other nodes are shown with their text escaped, and do not make the command fail.
+func TestStatusOfACluster(t *testing.T) {
+	responses := map[string]string{
+		"overview": `{"health":"well","cluster":{}}`,
+		"nodes": `[{"id":"1","nodeName":"a","self":true,"state":"running","health":"well","load":{"clients":2}},
+			{"id":"2","nodeName":"\u001b[2J","state":"running","health":"ill","load":{"clients":3},
+				"problems":[{"name":"CertificateExpired","text":"\u001b[2J"}],"problemsOmitted":4},
+			{"id":"3","state":"old"},
+			{"id":"4","nodeName":"d","state":"dead","stale":true,"load":{"clients":70}}]`,
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, responses[path.Base(r.URL.Path)])
+	}))
+	defer server.Close()
+	client, err := apiclient.Remote(server.URL, "", "")
+	testutil.Must(t, err)
+	defer client.Close()
+
+	out := (&node{t: t, api: client}).output(ctl.Env{}, "status")
+	words := strings.Join(strings.Fields(out), " ")
+	for _, want := range []string{
+		"3 nodes, 1 with problems, and 1 dead", "Total 5 clients", "Not counted 3", "3 no too old to answer", "d (4) no dead - -",
+		"(2): CertificateExpired", "4 more",
+	} {
+		if !strings.Contains(words, want) || strings.Contains(out, "\x1b") {
+			t.Errorf("want %q and no escape character in %q", want, out)
+		}
+	}
+}
