@@ -134,13 +134,13 @@ var (
 )
 
 func withoutSecrets(p Problem) Problem {
-	if p.Is(health.ConfigurationNotReloaded) || p.Is(health.FileNotReloaded) { // the cause may quote the file
+	if p.Is(health.ConfigurationNotReloaded) || p.Is(health.FileNotReloaded) {
+		// The cause may quote the file.
 		p.Text, _, _ = strings.Cut(p.Text, ": ")
 	}
-	return Problem{
-		Name: cloneTruncated(p.Name), Critical: p.Critical,
-		Text: urlInText.ReplaceAllString(p.Text, "$1$2"), Hint: urlInText.ReplaceAllString(p.Hint, "$1$2"),
-	}
+	p.Text, p.Hint = urlInText.ReplaceAllString(p.Text, "$1$2"), urlInText.ReplaceAllString(p.Hint, "$1$2")
+	p.Response, p.Link = "", ""
+	return p
 }
 
 // parseStatus decodes an announcement, and applies the limits that its sender should have applied.
@@ -162,6 +162,7 @@ func parseStatus(encoded []byte) (s status, ok bool) {
 			*rate = min(max(*rate, 0), maxRate)
 		}
 	}
+	s.Problems = slices.DeleteFunc(s.Problems, func(p Problem) bool { return len(p.Name) > maxText })
 	s.ProblemsOmitted += max(len(s.Problems)-maxAnnouncedProblems, 0)
 	s.Problems = summarizeProblems(s.Problems)
 

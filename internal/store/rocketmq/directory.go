@@ -3,7 +3,6 @@ package rocketmq
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 )
 
 // Clients lists the clients of all nodes; see store.Directory.
@@ -16,9 +15,6 @@ func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 	// The error can be ignored, because the store stops if its local view of the session log fails.
 	_ = s.SessionLog().EachSubscription(visit)
 }
-
-// Nodes returns the other nodes that this node believes to be alive.
-func (s *Store) Nodes() []sessionlog.Node { return s.SessionLog().Nodes() }
 
 // BrokerState is the state of a RocketMQ broker as seen by this node.
 type BrokerState struct {

@@ -50,15 +50,15 @@ func TestImpairedNodeLeavesAndReturns(t *testing.T) {
 		healOther()
 		testutil.Eventually(t, "the node has given back its session", func() bool {
 			s, err := other.Load("held")
-			return err == nil && !s.ConnectedElsewhere && len(other.Nodes()) == 0
+			return err == nil && !s.ConnectedElsewhere && len(other.SessionLog().Nodes()) == 0
 		})
 		time.Sleep(10 * time.Second)
-		if cut.Accepting() == nil || other.Accepting() != nil || len(other.Nodes()) > 0 {
+		if cut.Accepting() == nil || other.Accepting() != nil || len(other.SessionLog().Nodes()) > 0 {
 			t.Errorf("the nodes report %v and %v", cut.Accepting(), other.Accepting())
 		}
 
 		heal()
-		testutil.Eventually(t, "the node is back", func() bool { return cut.Accepting() == nil && len(other.Nodes()) == 1 })
+		testutil.Eventually(t, "the node is back", func() bool { return cut.Accepting() == nil && len(other.SessionLog().Nodes()) == 1 })
 		if cut.impairments.Load() != 2 || other.impairments.Load() != 0 {
 			t.Errorf("the nodes changed their state %d and %d times", cut.impairments.Load(), other.impairments.Load())
 		}
