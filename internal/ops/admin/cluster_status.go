@@ -109,7 +109,14 @@ func summarizeProblems(all []Problem) []Problem {
 		chosen[i] = withoutSecrets(chosen[i])
 	}
 
-	for limit := maxProblemBytes; limit > 0; limit = limit * 3 / 4 {
+	fits := func() bool {
+		encoded, _ := json.Marshal(chosen) // strings always encode
+		return len(encoded) <= maxProblemBytes
+	}
+	for len(chosen) > len(firsts) && !fits() {
+		chosen = chosen[:len(chosen)-1]
+	}
+	for limit := maxProblemBytes; limit > 0 && !fits(); limit = limit * 3 / 4 {
 		for i := range chosen {
 			p := &chosen[i]
 			if len(p.Text) > limit {
@@ -118,9 +125,6 @@ func summarizeProblems(all []Problem) []Problem {
 			if len(p.Hint) > limit { // half a remedy could mislead
 				p.Hint = ""
 			}
-		}
-		if encoded, _ := json.Marshal(chosen); len(encoded) <= maxProblemBytes {
-			break
 		}
 	}
 	return slices.Clone(chosen)
@@ -162,9 +166,10 @@ func parseStatus(encoded []byte) (s status, ok bool) {
 			*rate = min(max(*rate, 0), maxRate)
 		}
 	}
+	total := s.ProblemsOmitted + len(s.Problems)
 	s.Problems = slices.DeleteFunc(s.Problems, func(p Problem) bool { return len(p.Name) > maxText })
-	s.ProblemsOmitted += max(len(s.Problems)-maxAnnouncedProblems, 0)
 	s.Problems = summarizeProblems(s.Problems)
+	s.ProblemsOmitted = total - len(s.Problems)
 
 	_, err := json.Marshal(s.Started) // some times that can be decoded cannot be encoded
 	return s, err == nil

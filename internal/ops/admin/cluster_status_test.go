@@ -22,7 +22,7 @@ func TestAnnouncedProblemsAreBoundedAndHaveNoSecrets(t *testing.T) {
 	encoded, _ := json.Marshal(r.Problems)
 	text := string(encoded)
 	if len(text) > maxProblemBytes || strings.Contains(text, "SECRET") || !strings.Contains(text, "c.pem has expired") ||
-		!strings.Contains(text, "https://host") || r.ProblemsOmitted != len(all)-maxAnnouncedProblems {
+		!strings.Contains(text, "https://host") || r.ProblemsOmitted != 19 {
 		t.Errorf("%d problems are omitted, and the others have %d bytes: %s", r.ProblemsOmitted, len(text), text)
 	}
 }
