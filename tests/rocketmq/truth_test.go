@@ -20,7 +20,7 @@ import (
 )
 
 // Every node counts the persistent and the offline sessions of the whole cluster, also after a
-// restart, and explain does not guess about a client of another node.
+// restart, and explain answers for a client of another node.
 func TestSessionCountsAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c, console := rocketmqtest.Shared(t), porttest.Addr(t)
@@ -43,10 +43,10 @@ func TestSessionCountsAcrossNodes(t *testing.T) {
 	get := func(path string) string { return broker.MustCall(t, console, http.MethodGet, path, "") }
 	testutil.Eventually(t, "a client with no stored state is listed", func() bool { return strings.Contains(get("/clients"), `"plain"`) })
 	for _, id := range []string{"will", "plain"} {
-		if said := get("/explain?client=" + id); !strings.Contains(said, `"unknown"`) || strings.Contains(said, `"cause"`) {
+		if said := get("/explain?client=" + id); strings.Contains(said, `"unknown"`) || strings.Contains(said, `"cause"`) {
 			t.Errorf("explain says %s", said)
 		}
-		if page := get("/client?id=" + id); !strings.Contains(page, `"state":"elsewhere"`) {
+		if page := get("/client?id=" + id); !strings.Contains(page, `"state":"elsewhere"`) || !strings.Contains(page, `"connection"`) {
 			t.Errorf("the client is %s", page)
 		}
 	}

@@ -14,10 +14,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// The names of the actions on a client in the audit log.
+const (
+	actionDisconnect = "disconnect"
+	actionEndSession = "delete session"
+)
+
 // Disconnect closes a client's connection to this node. A persistent session is kept.
 func (a *Admin) Disconnect(ctx context.Context, id string) error {
 	err := a.disconnect(id)
-	a.audit(ctx, "disconnect", id, err)
+	a.audit(ctx, actionDisconnect, id, err)
 	return err
 }
 
@@ -31,7 +37,7 @@ func (a *Admin) disconnect(id string) error {
 		return err
 	}
 	if one.State == Elsewhere {
-		return errOnOtherNode()
+		return a.errMoved(id)
 	}
 	return &Error{
 		Kind: Conflict, Title: "the client is not connected", Detail: fmt.Sprintf("%q is offline and has a stored session", id),
@@ -39,30 +45,46 @@ func (a *Admin) disconnect(id string) error {
 	}
 }
 
-func errOnOtherNode() *Error {
-	return &Error{
-		Kind: Conflict, Title: "the client is connected to another node",
-		Hint: "send the request to that node; this node cannot close the connection",
+// errMoved is for an action on a client that turns out to be on another node. The operator sees it
+// only if Cluster has not caught up with the client.
+func (a *Admin) errMoved(id string) *Error {
+	owner, _ := a.cluster.ownerOf(id)
+	return errOnOtherNode(id, owner, "the client has just connected there")
+}
+
+// errOnOtherNode is for an action that has not reached the client's node.
+func errOnOtherNode(id string, owner member, why string) *Error {
+	e := &Error{
+		Kind: Conflict, Title: "the client is connected to another node", Detail: owner.describe() + ": " + why,
+		Hint: "try again, or " + owner.redirect(),
 	}
+	if !store.KindOf(id).IsConsumer() {
+		e.Hint += "; a short ban also disconnects the client: rocketmqtt bans add --for 10s client -- " + shellQuote(id)
+	}
+	return e
 }
 
 // EndSession disconnects a client and deletes its session, including its subscriptions and pending
 // messages.
 func (a *Admin) EndSession(ctx context.Context, id string) error {
-	err := a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
-	a.audit(ctx, "delete session", id, err)
+	err := a.awaitEndSession(ctx, id)
+	a.audit(ctx, actionEndSession, id, err)
 	return err
+}
+
+func (a *Admin) awaitEndSession(ctx context.Context, id string) error {
+	return a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
 }
 
 func (a *Admin) endSession(ctx context.Context, id string) error {
 	switch found, err := a.opts.Sessions.EndSession(ctx, id); {
 	case errors.Is(err, store.ErrTakenOver):
-		return errOnOtherNode()
+		return a.errMoved(id)
 	case err != nil:
 		return storeError(err)
 	case !found:
 		if one, err := a.Client(id); err == nil && one.State == Elsewhere {
-			return errOnOtherNode()
+			return a.errMoved(id)
 		}
 		return errClientNotFound(id)
 	}

@@ -41,8 +41,8 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 		return nil, storeError(err)
 	case one.State != Offline:
 		return nil, &Error{
-			Kind: Conflict, Title: "the client is connected", Detail: fmt.Sprintf("%.100q", id),
-			Hint: "GET /client?id= on its node shows its lag and its unacknowledged messages",
+			Kind: Conflict, Title: "the client is connected", Detail: fmt.Sprintf("%.100q%s", id, onNode(one.Node())),
+			Hint: "GET /client?id= shows its lag and its unacknowledged messages",
 		}
 	case stored == nil:
 		return nil, errClientNotFound(id)

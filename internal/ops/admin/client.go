@@ -27,13 +27,20 @@ type Client struct {
 	User  string      `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
 	State ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
 
-	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
+	NodeID   string        `json:"nodeId,omitempty" doc:"In a cluster, the ID of the node that the client is connected to."`
+	NodeName string        `json:"nodeName,omitempty" doc:"The name of that node, if it is known."`
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"Present if that node gave no answer, so that only the stored session is shown."`
+
+	Connection *Connection `json:"connection,omitempty" doc:"Absent if the client is offline, or if its node gave no answer."`
 	Session    *Session    `json:"session,omitempty" doc:"Present only if the session is persistent."`
-	Filters    []Filter    `json:"filters" doc:"The client's subscriptions. For a client on another node, they are only known if its session is persistent."`
+	Filters    []Filter    `json:"filters" doc:"The client's subscriptions. If its node gave no answer, they are known only if its session is persistent."`
 	Bridge     string      `json:"bridge,omitempty" doc:"Present if the session belongs to a bridge or webhook: its state in GET /bridges, or failing if it is connected but some messages fail."`
 }
 
-// Connection describes a client's connection to this node.
+// Node returns the node of a cluster that the client is connected to, or the zero value.
+func (c *Client) Node() NodeRef { return NodeRef{ID: c.NodeID, Name: c.NodeName} }
+
+// Connection describes a client's connection.
 type Connection struct {
 	Address   string    `json:"address" doc:"The client's network address."`
 	Listener  string    `json:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
@@ -74,9 +81,23 @@ type Filter struct {
 	Only func(topic string) bool `json:"-"`
 }
 
-// Client returns the details of a client, whether it is connected to this node, connected to
-// another node, or offline.
+// Client returns what this node knows about a client, whether it is connected to this node,
+// connected to another node, or offline.
 func (a *Admin) Client(id string) (*Client, error) {
+	one, err := a.findClient(id)
+	if err != nil || one.State == Offline || a.cluster.IsStandalone() {
+		return one, err
+	}
+
+	node := a.cluster.self()
+	if one.State == Elsewhere {
+		node, _ = a.cluster.ownerOf(id)
+	}
+	one.NodeID, one.NodeName = node.ID, node.Name
+	return one, nil
+}
+
+func (a *Admin) findClient(id string) (*Client, error) {
 	stored, err := a.opts.Store.Load(id)
 	if err != nil {
 		return nil, storeError(err)
@@ -103,16 +124,25 @@ func (a *Admin) clientWithoutSession(one *Client) (*Client, error) {
 	if a.opts.Peers == nil {
 		return nil, errClientNotFound(one.ID)
 	}
-	// An ID sorts before all others that begin with it.
-	found, _, err := a.opts.Store.Clients(&store.ClientQuery{Prefix: one.ID, Limit: 1, Deadline: time.Now()})
+	info, err := a.lookUpClient(one.ID)
 	switch {
 	case err != nil:
 		return nil, storeError(err)
-	case len(found) == 0 || found[0].Client != one.ID || !found[0].ConnectedElsewhere:
+	case !info.ConnectedElsewhere:
 		return nil, errClientNotFound(one.ID)
 	}
-	one.User, one.State = userOf(found[0].Principal), Elsewhere
+	one.User, one.State = userOf(info.Principal), Elsewhere
 	return one, nil
+}
+
+// lookUpClient returns a client's entry in the store's directory, or the zero value.
+func (a *Admin) lookUpClient(id string) (store.ClientInfo, error) {
+	// An ID sorts before all others that begin with it.
+	found, _, err := a.opts.Store.Clients(&store.ClientQuery{Prefix: id, Limit: 1, Deadline: time.Now()})
+	if err != nil || len(found) == 0 || found[0].Client != id {
+		return store.ClientInfo{}, err
+	}
+	return found[0], nil
 }
 
 func errClientNotFound(id string) *Error {

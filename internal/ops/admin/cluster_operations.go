@@ -5,6 +5,7 @@ package admin
 func remoteOperations() []remoteOperation {
 	return []remoteOperation{
 		// One client
+		opLocateClient, opShowClient, opDisconnect, opEndSession, opEvidence, opExplain,
 
 		// Lists
 

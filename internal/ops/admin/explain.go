@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,9 +16,13 @@ import (
 // it.
 type Explanation struct {
 	Steps   []Step `json:"steps" doc:"The findings in the order of a message's path, up to the cause."`
-	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem, or cannot tell."`
+	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if no problem was found."`
 	Remedy  string `json:"remedy,omitempty" doc:"How to remove the cause."`
-	Unknown string `json:"unknown,omitempty" doc:"What this node could not check. If it is present, the absence of a cause does not mean that the message arrives."`
+	Unknown string `json:"unknown,omitempty" doc:"What could not be checked, including the nodes that gave no answer. If it is present, the absence of a cause does not mean that the message arrives."`
+
+	NodeRef // in a cluster, the node that ran the checks
+
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The nodes whose events and subscribers were checked. Absent on a standalone broker."`
 }
 
 // Step is the finding of one check.
@@ -48,45 +53,60 @@ const (
 // reports whether the message gets past that stage.
 type explainer struct {
 	a        *Admin
-	topic    string
+	question explainRequest
+	self     NodeRef // zero on a standalone broker
+	topic    string  // without a $delayed prefix, once checkTopic has run
 	id       string
 	now      time.Time
 	out      *Explanation
 	client   *Client          // nil until checkClient has found it
+	lookedUp bool             // findLastMessage has run
 	last     *Seen            // the last message on the topic, if one was found; its Time is set
 	logged   []store.Position // of the latest QoS 1 and 2 messages on the topic
 	fallback Explanation      // the cause to report if no check fails
 }
 
 // Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
-// topic or the client ID is empty, only the other one is checked. It may block on the store.
+// topic or the client ID is empty, only the other one is checked. It may block on the store. It
+// uses only what this node has seen; see Cluster.Explain.
 func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	if name == "" && client == "" {
 		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID, or both"}
 	}
-	e := &explainer{a: a, topic: name, id: client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
+	return a.newExplainer(explainRequest{Topic: name, Client: client}).run(), nil
+}
+
+func (a *Admin) newExplainer(q explainRequest) *explainer {
+	e := &explainer{a: a, question: q, topic: q.Topic, id: q.Client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
+	if !a.cluster.IsStandalone() {
+		e.self = a.cluster.self().NodeRef
+	}
+	return e
+}
+
+func (e *explainer) run() *Explanation {
 	var checks []func() bool
-	if name != "" {
+	if e.topic != "" {
 		checks = append(checks, e.checkTopic, e.checkStore, e.checkReads, e.checkPublishes)
 	}
-	if client != "" {
-		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkConsumerSession, e.checkClient)
+	if e.id != "" {
+		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkConsumerSession, e.checkOtherNodes, e.checkClient)
 	}
 	switch {
-	case client == "":
-		checks = append(checks, e.checkWaits, e.checkConsumers)
-	case name == "":
+	case e.id == "":
+		checks = append(checks, e.noteSubscribers, e.checkWaits, e.checkConsumers, e.checkOtherNodes)
+	case e.topic == "":
 		checks = append(checks, e.checkWaits, e.checkConsumers, e.checkReads, e.checkRefusals, e.checkSpelling, e.checkBacklog)
 	default:
 		checks = append(checks, e.checkSubscription, e.checkDrops, e.checkWaits, e.checkConsumers, e.checkDelivery, e.checkBacklog)
 	}
 	for _, check := range checks {
 		if !check() {
-			return e.out, nil
+			return e.out
 		}
 	}
 	e.stop(e.fallback.Cause, e.fallback.Remedy)
-	return e.out, nil
+	return e.out
 }
 
 func (e *explainer) step(about, format string, args ...any) {
@@ -106,6 +126,20 @@ func (e *explainer) unknown(text string) {
 		text = e.out.Unknown + ". Also, " + text
 	}
 	e.out.Unknown = text
+}
+
+// unknownElsewhere records something that only the client's own node could check. That node has
+// given no answer, or the client has just moved there.
+func (e *explainer) unknownElsewhere(what string) {
+	e.unknown(fmt.Sprintf("only %s knows %s; run the check again, or on that node", e.client.Node().describe(), what))
+}
+
+// atLeast formats a count, which is only a minimum if it includes the evidence of other nodes.
+func (e *explainer) atLeast(n int) string {
+	if len(e.question.Others) > 0 {
+		return "at least " + strconv.Itoa(n)
+	}
+	return strconv.Itoa(n)
 }
 
 func (e *explainer) isRecent(ev *Event) bool { return e.now.Sub(ev.last) < recentWindow }

@@ -22,7 +22,7 @@ func (e *explainer) checkBacklog() bool {
 	case e.client.State == Offline:
 		return e.explainOffline()
 	case c == nil:
-		e.unknown("only the node that the client is connected to knows whether it keeps up; run the check on that node")
+		e.unknownElsewhere("whether the client keeps up")
 		return true
 	case (c.Behind || c.Unacknowledged >= c.Window) && !c.Full && e.a.opts.Sessions.IsDiskSlow():
 		return e.stop("messages are waiting for the client, and the broker's slow disk may be the reason", health.SlowDisk.Hint)
@@ -51,7 +51,7 @@ func (e *explainer) explainOffline() bool {
 	const remedy = "reconnect with the same client ID and clean start off"
 	switch ev := e.lastEnd(); {
 	case ev != nil && ev.What == session.ReportRefused:
-		return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.last), ev.Reason),
+		return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.when(ev), ev.Reason),
 			cmp.Or(ev.Hint, lookUpReason))
 	case e.client.Session == nil:
 		return e.stop("the client is offline and has no persistent session", keepSession)

@@ -8,39 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
-
-// checkTakeovers checks whether another client with the same ID keeps taking over the session.
-func (e *explainer) checkTakeovers() bool {
-	var taken []Event
-	for _, ev := range e.a.Events(EventQuery{Client: e.id, Limit: lookBackEvents}).Events {
-		if ev.Code == mqtt.SessionTakenOver.String() && e.now.Sub(ev.Time) < takeoverWindow {
-			taken = append(taken, ev)
-		}
-	}
-	if len(taken) < takeoverThreshold || e.a.opts.Sessions.IsDiskSlow() {
-		return true
-	}
-	from := taken[0].Address
-	for _, ev := range taken {
-		if host(ev.Address) != host(from) {
-			from += " and " + ev.Address
-			break
-		}
-	}
-	return e.stop(fmt.Sprintf("the session was taken over %d times within a minute (from %s)", len(taken), from), duplicateIDRemedy)
-}
-
-// checkFlapping checks whether the client keeps reconnecting.
-func (e *explainer) checkFlapping() bool {
-	s, flapping := e.a.opts.History.flapping.of(e.id, e.now)
-	return !flapping || e.stop(fmt.Sprintf("the client keeps reconnecting: %s%s", s, e.lastDisconnect()), s.remedy())
-}
-
-func host(address string) string { return address[:max(strings.LastIndexByte(address, ':'), 0)] }
 
 // checkClient looks up the client and reports where it is connected.
 func (e *explainer) checkClient() bool {
@@ -54,7 +24,8 @@ func (e *explainer) checkClient() bool {
 	}
 	// A client that keeps trying to connect here is unlikely to be connected to another node.
 	if one.State == Elsewhere && (e.a.opts.Ready() != nil || e.a.opts.History.refusals.isLasting(refusedConnect, e.id, e.now)) {
-		return e.explainWithoutStore("the client was last known to be on another node, but this node's view may be out of date")
+		return e.explainWithoutStore(
+			"the client was last known to be on " + one.Node().describe() + ", but the view of this node may be out of date")
 	}
 	e.client = one
 	kept := "its session ends when it disconnects"
@@ -66,7 +37,7 @@ func (e *explainer) checkClient() bool {
 		e.step("client", "online on this node since %s, from %s; %s",
 			one.Connection.Since.Format(timeFormat), one.Connection.Address, kept)
 	case Elsewhere:
-		e.step("client", "online on another node; %s", kept)
+		e.step("client", "online on %s; %s", one.Node().describe(), kept)
 	default:
 		e.step("client", "offline with a stored session%s", e.lastDisconnect())
 		return e.checkUser(one.User)
@@ -74,11 +45,11 @@ func (e *explainer) checkClient() bool {
 	return true
 }
 
-// explainWithoutStore looks for a cause in this node's memory, if the stored session is unknown.
+// explainWithoutStore looks for a cause in the nodes' memory, if the stored session is unknown.
 func (e *explainer) explainWithoutStore(why string) bool {
 	e.unknown(why)
 	e.client = &Client{}
-	if ev := e.lastEnd(); ev != nil && ev.What == session.ReportRefused && e.isRecent(ev) && e.a.opts.Sessions.Client(e.id) == nil {
+	if ev := e.lastEnd(); ev != nil && ev.What == session.ReportRefused && e.isRecent(&ev.Event) && e.a.opts.Sessions.Client(e.id) == nil {
 		return e.explainAbsence()
 	}
 	_ = e.checkWaits() && e.checkConsumers() && e.checkStore()
@@ -102,13 +73,13 @@ func formatExpiry(seconds uint32) string {
 }
 
 // lastEnd returns the client's last disconnect or refusal, or nil if none is recorded.
-func (e *explainer) lastEnd() *Event {
+func (e *explainer) lastEnd() *sighting {
 	return e.newestOfClient(func(ev *Event) bool { return ev.What == disconnected || ev.What == session.ReportRefused })
 }
 
-func (e *explainer) newestOfClient(match func(*Event) bool) *Event {
+func (e *explainer) newestOfClient(match func(*Event) bool) *sighting {
 	id := truncate(e.id)
-	return e.a.opts.History.events.newest(func(ev *Event) bool { return ev.Client == id && match(ev) })
+	return e.newest(func(ev *Event) bool { return ev.Client == id && match(ev) })
 }
 
 // lastDisconnect returns a suffix that describes lastEnd, or "" if there is none.
@@ -117,9 +88,9 @@ func (e *explainer) lastDisconnect() string {
 	case ev == nil:
 		return ""
 	case ev.What == session.ReportRefused:
-		return fmt.Sprintf(". It was refused %s: %s", e.ago(ev.last), ev.Reason)
+		return fmt.Sprintf(". It was refused %s: %s", e.when(ev), ev.Reason)
 	default:
-		return fmt.Sprintf(". It disconnected %s: %s", e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By))
+		return fmt.Sprintf(". It disconnected %s: %s", e.when(ev), cmp.Or(ev.Reason, "closed by the "+ev.By))
 	}
 }
 
@@ -132,24 +103,31 @@ func (e *explainer) explainAbsence() bool {
 	case ev == nil && e.a.opts.Peers == nil && e.a.opts.History.events.hasAllEvents():
 		return e.stop("no client with this ID has connected since the node started"+e.unnamedRefusals(), check)
 	case ev == nil:
-		e.unknown("this node keeps only its own recent events, and none of them says why the client is not connected")
+		kept := "this node keeps only its own recent events"
+		if len(e.question.Others) > 0 {
+			kept = "the nodes keep only their recent events"
+		}
+		e.unknown(kept + ", and none of them says why the client is not connected")
 		return e.stop("the client is not connected and has no persistent session"+e.unnamedRefusals(), check)
 	case ev.What == session.ReportRefused:
 		why, remedy := describeRefusal(ev, "publish to the will topic")
-		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.last), why), remedy)
+		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.when(ev), why), remedy)
 	}
 	// many programs exit when a subscription is refused
 	if refused := e.refusedSubscription(); refused != nil {
 		return e.stopAtSubscription(refused)
 	}
 	return e.stop(fmt.Sprintf("the client disconnected %s (%s) and has no persistent session",
-		e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By))+e.unnamedRefusals(), keepSession)
+		e.when(ev), cmp.Or(ev.Reason, "closed by the "+ev.By))+e.unnamedRefusals(), keepSession)
 }
 
 // unnamedRefusals returns a suffix for a client that is not connected, or "".
 func (e *explainer) unnamedRefusals() string {
-	if reason := e.a.opts.History.refusals.latestUnnamed(e.now); reason != "" {
-		return ". It may be among the connections that are refused before their ID is known: " + reason
+	own := evidence{Node: e.self, Unnamed: e.a.opts.History.refusals.latestUnnamed(e.now)}
+	for _, one := range append([]evidence{own}, e.question.Others...) {
+		if one.Unnamed != "" {
+			return ". It may be among the connections that are refused" + onNode(one.Node) + " before their ID is known: " + one.Unnamed
+		}
 	}
 	return ""
 }
@@ -183,7 +161,7 @@ func (e *explainer) checkSubscription() bool {
 	case refused != nil:
 		return e.stopAtSubscription(refused)
 	case e.client.Session == nil && e.client.State == Elsewhere:
-		e.unknown("only the node that the client is connected to knows its subscriptions; run the check on that node")
+		e.unknownElsewhere("the client's subscriptions")
 		return false
 	case len(names) == 0:
 		return e.stop("the client has no subscriptions", "subscribe to "+e.topic)
@@ -205,16 +183,16 @@ func (e *explainer) explainDeniedRead() bool {
 
 // refusedSubscription returns the client's most recent refused subscription that matches the topic,
 // or nil. If no topic was given, any filter matches.
-func (e *explainer) refusedSubscription() *Event {
+func (e *explainer) refusedSubscription() *sighting {
 	return e.newestOfClient(func(ev *Event) bool {
 		return ev.What == session.ReportSubscriptionRefused && e.isRecent(ev) &&
 			(e.topic == "" || (&Filter{Filter: ev.details.filter}).matches(e.topic, e.id))
 	})
 }
 
-func (e *explainer) stopAtSubscription(refused *Event) bool {
+func (e *explainer) stopAtSubscription(refused *sighting) bool {
 	why, remedy := describeRefusal(refused, fmt.Sprintf("read %q", refused.details.filter))
-	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.ago(refused.last), why), remedy)
+	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.when(refused), why), remedy)
 }
 
 // checkRefusals runs if no topic was given. It checks whether the client's current connection was
@@ -232,7 +210,7 @@ func (e *explainer) checkRefusals() bool {
 		return ev.What == session.ReportPublishRefused && ev.last.After(c.Since)
 	}); ev != nil {
 		why, remedy := describeRefusal(ev, "publish to that topic")
-		text := fmt.Sprintf("its publish to %q was refused %s: %s", ev.details.topic, e.ago(ev.last), why)
+		text := fmt.Sprintf("its publish to %q was refused %s: %s", ev.details.topic, e.when(ev), why)
 		if e.a.opts.History.refusals.isLasting(refusedPublish, e.id, e.now) {
 			return e.stop("the client keeps being refused: "+text, remedy)
 		}
@@ -250,12 +228,18 @@ func (f *Filter) matches(name, id string) bool {
 	return err == nil && topic.Match(inner, name)
 }
 
+// unsentMessage returns the newest report that a message on the topic was not sent to the client,
+// or nil.
+func (e *explainer) unsentMessage() *sighting {
+	return e.newestOfClient(func(ev *Event) bool {
+		return ev.What == session.ReportNotSent && e.isRecent(ev) && ev.details.topic == truncate(e.topic)
+	})
+}
+
 // checkDelivery looks for anything that prevents delivery although a subscription matches.
 func (e *explainer) checkDelivery() bool {
-	if ev := e.newestOfClient(func(ev *Event) bool {
-		return ev.What == session.ReportNotSent && e.isRecent(ev) && ev.details.topic == truncate(e.topic)
-	}); ev != nil && (e.last == nil || !ev.last.Before(*e.last.Time)) {
-		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.last), ev.Reason), cmp.Or(ev.Hint, lookUpReason))
+	if ev := e.unsentMessage(); ev != nil && (e.last == nil || !ev.last.Before(*e.last.Time)) {
+		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.when(ev), ev.Reason), cmp.Or(ev.Hint, lookUpReason))
 	}
 	direct, qos := false, byte(0)
 	var shared, noLocal string
@@ -289,21 +273,21 @@ func (e *explainer) checkDelivery() bool {
 // checkSharedGroup checks whether another member of a shared subscription group may have received
 // the message.
 func (e *explainer) checkSharedGroup(name string) bool {
-	groups, err := e.a.Groups()
-	if err != nil {
-		return true
+	rest := e.connectedMembers()[truncate(name)]
+	for _, other := range e.question.Others {
+		there := other.Groups[truncate(name)]
+		rest = groupMembers{rest.Count + there.Count, cmp.Or(rest.Example, there.Example)}
 	}
+
+	groups, _ := e.a.Groups() // without the store, only the connected members are known
 	for _, g := range groups {
-		if g.Name != name || g.Count < 2 {
-			continue
-		}
-		for _, m := range g.Members {
-			if m != e.id {
-				return e.stop(
-					fmt.Sprintf("the client shares %s with other clients (%d, including %s), and each message goes to only one member",
-						name, g.Count-1, m), "subscribe without $share/ to receive every message")
-			}
+		i := slices.IndexFunc(g.Members, func(id string) bool { return id != e.id })
+		if g.Name == name && i >= 0 {
+			rest = groupMembers{max(rest.Count, g.Count-1), g.Members[i]}
 		}
 	}
-	return true
+
+	return rest.Count == 0 || e.stop(
+		fmt.Sprintf("the client shares %s with other clients (%s, including %s), and each message goes to only one member",
+			name, e.atLeast(rest.Count), rest.Example), "subscribe without $share/ to receive every message")
 }

@@ -31,17 +31,14 @@ func (e *explainer) checkPublishes() bool {
 		}
 	}
 	e.noteDelayed()
-	refused := e.a.opts.History.events.newest(func(ev *Event) bool {
-		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || (ev.details.topic != "" && ev.What == disconnected)) &&
-			(ev.details.topic == truncate(e.topic) || lacksRocketMQTopic(ev, e.topic))
-	})
+	refused := e.refusedPublish()
 	switch {
 	case refused == nil:
 		return true
 	case e.last != nil && refused.last.Before(*e.last.Time):
-		e.step("topic", "an earlier publish by client %q was refused %s: %s", refused.Client, e.ago(refused.last), refused.Reason)
+		e.step("topic", "an earlier publish by client %q was refused %s: %s", refused.Client, e.when(refused), refused.Reason)
 		return true
-	case lacksRocketMQTopic(refused, e.topic):
+	case lacksRocketMQTopic(&refused.Event, e.topic):
 		return e.stop(
 			fmt.Sprintf(
 				"no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been "+
@@ -49,7 +46,15 @@ func (e *explainer) checkPublishes() bool {
 			"raise maxFirstTopics, set defaultTopic, or use a first-level topic that already exists in RocketMQ")
 	}
 	why, remedy := describeRefusal(refused, "publish to this topic")
-	return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.ago(refused.last), why), remedy)
+	return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.when(refused), why), remedy)
+}
+
+// refusedPublish returns the most recent refusal of a publish to the topic, or nil.
+func (e *explainer) refusedPublish() *sighting {
+	return e.newest(func(ev *Event) bool {
+		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || (ev.details.topic != "" && ev.What == disconnected)) &&
+			(ev.details.topic == truncate(e.topic) || lacksRocketMQTopic(ev, e.topic))
+	})
 }
 
 // noteDelayed looks for delayed messages that are pending for the topic. If there was no other
@@ -79,6 +84,7 @@ func (e *explainer) noteDelayed() {
 // findLastMessage sets e.last to the newest message that the topic tree or the log has. It reports
 // whether the whole log was searched.
 func (e *explainer) findLastMessage() (searched bool) {
+	e.lookedUp = true
 	var candidates []Seen
 	if info := e.a.Topic(e.topic); info != nil {
 		candidates = append(candidates, info.Last)
@@ -99,6 +105,14 @@ func (e *explainer) findLastMessage() (searched bool) {
 		}
 	}
 	return err == nil && log.Older == "" && !log.Incomplete
+}
+
+// needLastMessage runs findLastMessage unless it has run. A node that only collects evidence puts
+// off that search until a check depends on it.
+func (e *explainer) needLastMessage() {
+	if !e.lookedUp && e.topic != "" {
+		e.findLastMessage()
+	}
 }
 
 // explainSilence is for a topic on which no message was found. That is a cause only if this node
@@ -162,7 +176,7 @@ func describeSimilar(name string, similar []string) string {
 
 // describeRefusal returns the reason for a refusal, with the rule that decided at the time, and the
 // remedy. action is what the client tried to do.
-func describeRefusal(ev *Event, action string) (why, remedy string) {
+func describeRefusal(ev *sighting, action string) (why, remedy string) {
 	if ev.details.rule == "" {
 		return ev.Reason, cmp.Or(ev.Hint, lookUpReason)
 	}

@@ -20,7 +20,7 @@ func (e *explainer) checkUser(owner string) bool {
 	if !o.Users.Ready() {
 		const unavailable = "the list of users is unavailable, because this node has not read it yet"
 		if last != nil && last.Code == mqtt.ServerUnavailable.String() {
-			return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(last.last), unavailable), readUsersRemedy)
+			return e.stop(fmt.Sprintf("the client was refused %s: %s", e.when(last), unavailable), readUsersRemedy)
 		}
 		e.unknown(unavailable + ", so the client's user could not be checked")
 		return true

@@ -66,9 +66,6 @@ func (e *explainer) checkWaits() bool {
 		}
 		e.step("delivery", "the latest messages on this topic are not affected, but %s", e.a.describeWait(t, e.now).Text)
 	}
-	if e.id == "" && len(e.a.Nodes()) > 1 {
-		e.step("delivery", "only the subscribers, bridges and webhooks on this node were checked for waiting messages")
-	}
 	return true
 }
 
@@ -106,6 +103,7 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 	if e.topic == "" || e.topic == oldest {
 		return t
 	}
+	e.needLastMessage()
 	own, found := *t, false
 	own.Wait, found = t.find(e.a.opts.Sessions, &waiting.Query{Timeline: ws.timeline, Topic: e.topic, Messages: e.logged})
 	if !found || e.now.Sub(own.Since) < minExplainedWait {
@@ -130,10 +128,16 @@ func (e *explainer) checkConsumerSession() bool {
 func (e *explainer) checkConsumers() bool {
 	for _, b := range e.a.Bridges() {
 		c := e.a.opts.Sessions.Client(b.Session)
-		if c == nil || (b.Session != e.id && (e.id != "" || e.last == nil || !e.subscribes(b.Session))) {
+		if c == nil || (b.Session != e.id && (e.id != "" || !e.subscribes(b.Session))) {
 			continue
 		}
-		if h := c.Holdup(e.topic); h != nil && h.Failing {
+		h := c.Holdup(e.topic)
+		if h == nil || !h.Failing {
+			continue
+		}
+
+		e.needLastMessage()
+		if e.id != "" || e.last != nil {
 			return e.stop(fmt.Sprintf("bridge %s is waiting for %s: %s", b.Name, h.For, h.Err), h.Remedy)
 		}
 	}

@@ -43,9 +43,6 @@ func (a *Admin) Receivers(name string) (r Receivers) {
 
 // IsClient reports whether a client with exactly this ID is connected or has a session.
 func (a *Admin) IsClient(id string) bool {
-	if a.opts.Sessions.Client(id) != nil {
-		return true
-	}
-	stored, err := a.opts.Store.Load(id)
-	return err == nil && stored != nil
+	_, err := a.findClient(id)
+	return err == nil || a.opts.Sessions.Client(id) != nil
 }

@@ -49,6 +49,14 @@ func (a *Admin) rewind(ctx context.Context, r *Rewind) (Rewound, error) {
 	var at time.Time
 	err := a.await(ctx, func(ctx context.Context) (err error) {
 		at, err = move(ctx, name, strings.TrimSpace(r.To))
+		if errors.Is(err, store.ErrTakenOver) {
+			owner, _ := a.cluster.ownerOf(name)
+			return &Error{
+				Kind: Conflict, Title: "the client keeps reconnecting to another node",
+				Detail: "the rewind may be incomplete; the client was last seen on " + owner.describe(),
+				Hint:   "repeat it while the client is banned, or " + owner.redirect(),
+			}
+		}
 		return r.explain(err)
 	})
 	if err != nil {
@@ -73,11 +81,6 @@ func (r *Rewind) explain(err error) error {
 		return &Error{Kind: Conflict, Title: refused, Detail: err.Error(), Hint: "for a shared subscription, rewind its group"}
 	case errors.Is(err, session.ErrWillPending):
 		return &Error{Kind: Conflict, Title: refused, Detail: err.Error(), Hint: "try again when willGrace has passed"}
-	case errors.Is(err, store.ErrTakenOver):
-		return &Error{
-			Kind: Conflict, Title: "the client keeps reconnecting to another node", Detail: "the rewind may be incomplete",
-			Hint: "repeat it on that node",
-		}
 	}
 	return storeError(err)
 }

@@ -23,6 +23,14 @@ type done struct {
 	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
 }
 
+// clientDone is the response to an action on a client. In a cluster, it names the node that acted.
+type clientDone struct {
+	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
+	admin.NodeRef
+}
+
+const mayHaveActed = storeDown + " Or the client's node did not answer, and may have acted."
+
 // clientRoutes registers the routes that inspect and manage clients.
 func (api *API) clientRoutes() {
 	route(api, operation{
@@ -38,8 +46,8 @@ func (api *API) clientRoutes() {
 		right: operator.View, method: http.MethodGet, path: "/client",
 		summary: "Get a client's connection, session and subscriptions",
 		errors:  causes{notFound: noClient, unavailable: storeDown},
-	}, func(_ context.Context, in *oneClient) (*admin.Client, error) {
-		return api.admin.Client(in.ID)
+	}, func(ctx context.Context, in *oneClient) (*admin.Client, error) {
+		return api.admin.Cluster().Client(ctx, in.ID)
 	})
 	type backlog struct {
 		ID    string `query:"id" required:"true" minLength:"1" doc:"The client ID."`
@@ -72,18 +80,18 @@ func (api *API) clientRoutes() {
 		scope: shared,
 		right: operator.Manage, method: http.MethodPost, path: "/client/disconnect",
 		summary: "Disconnect a client with reason code 0x98, and keep its session",
-		errors:  causes{notFound: noClient, conflict: "The client is offline or connected to another node.", unavailable: storeDown},
-	}, func(ctx context.Context, in *request[NamedBody]) (done, error) {
-		err := api.admin.Disconnect(ctx, in.Body.ID)
-		return done{err == nil}, err
+		errors:  causes{notFound: noClient, conflict: "The client is offline, or its node could not be asked.", unavailable: mayHaveActed},
+	}, func(ctx context.Context, in *request[NamedBody]) (clientDone, error) {
+		node, err := api.admin.Cluster().Disconnect(ctx, in.Body.ID)
+		return clientDone{err == nil, node}, err
 	})
 	route(api, operation{
 		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/client",
 		summary: "Disconnect a client, and delete its session and pending messages",
-		errors:  causes{notFound: noClient, conflict: "The client is connected to another node.", unavailable: storeDown},
-	}, func(ctx context.Context, in *oneClient) (done, error) {
-		err := api.admin.EndSession(ctx, in.ID)
-		return done{err == nil}, err
+		errors:  causes{notFound: noClient, conflict: "The client's node could not be asked.", unavailable: mayHaveActed},
+	}, func(ctx context.Context, in *oneClient) (clientDone, error) {
+		node, err := api.admin.Cluster().EndSession(ctx, in.ID)
+		return clientDone{err == nil, node}, err
 	})
 }

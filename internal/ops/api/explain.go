@@ -15,11 +15,11 @@ func (api *API) explainRoutes() {
 		Client string `query:"client" doc:"The subscriber's client ID. If omitted, only the topic is checked."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/explain",
 		summary: "Explain step by step why messages on a topic do not reach a client",
 		errors:  causes{invalid: "Both parameters are missing, or the topic is invalid.", unavailable: storeDown},
-	}, func(_ context.Context, in *query) (*admin.Explanation, error) {
-		return api.admin.Explain(in.Topic, in.Client)
+	}, func(ctx context.Context, in *query) (*admin.Explanation, error) {
+		return api.admin.Cluster().Explain(ctx, in.Topic, in.Client)
 	})
 }

@@ -104,6 +104,12 @@ func newClient(base *url.URL, transport *http.Transport) *Client {
 // Close closes the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
+// SetDialer replaces the network, for example with one in memory. It must be called before the
+// first request.
+func (c *Client) SetDialer(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
+	c.http.Transport.(*http.Transport).DialContext = dial
+}
+
 // Get sends a GET request and decodes the JSON response into out.
 func (c *Client) Get(ctx context.Context, path string, query url.Values, out any) error {
 	err := c.call(ctx, c.Timeout, http.MethodGet, path, query, http.NoBody, out)

@@ -40,7 +40,7 @@ func (b banChoice) Key() string { return b.Kind + ":" + url.QueryEscape(b.Value)
 func (c *Console) confirmBan(r *http.Request) (page, error) {
 	p := &banPage{Choices: []banChoice{{Kind: r.FormValue("kind"), Value: r.FormValue("value")}}, Back: "/bans"}
 	if id := r.FormValue("client"); id != "" {
-		p.Choices, p.Back = c.banChoices(id), clientPath(id)
+		p.Choices, p.Back = c.banChoices(r, id), clientPath(id)
 	}
 	for i := range p.Choices {
 		if err := c.countBanned(&p.Choices[i]); err != nil {
@@ -50,13 +50,14 @@ func (c *Console) confirmBan(r *http.Request) (page, error) {
 	return p, nil
 }
 
-func (c *Console) banChoices(id string) []banChoice {
+func (c *Console) banChoices(r *http.Request, id string) []banChoice {
 	var user, address string
+	one, history, err := c.findClient(r.Context(), id)
 	// A client that flaps or is refused is often known only from its events.
-	if events := c.Admin.Events(admin.EventQuery{Client: id, Limit: 1}).Events; len(events) > 0 {
-		address = events[0].Address
+	if len(history.Events) > 0 {
+		address = history.Events[0].Address
 	}
-	if one, err := c.Admin.Client(id); err == nil {
+	if err == nil {
 		user = one.User
 		if one.Connection != nil {
 			address = one.Connection.Address

@@ -14,9 +14,9 @@ func (p *clientPage) render(isOperator bool) content {
 	if p.Client != nil {
 		badge, details, subscriptions = stateBadge(p.State, p.Bridge), p.details(), p.subscriptions()
 		actions = group(
-			when(p.State == admin.Online, el("a.button", href("/client/disconnect", "id", p.ID), "Disconnect…")),
+			when(p.State != admin.Offline, el("a.button", href("/client/disconnect", "id", p.ID), "Disconnect…")),
 			when(p.Session != nil, rewindLink("session", p.ID)),
-			when(p.Session != nil && p.State != admin.Elsewhere, el("a.button", href("/client/delete", "id", p.ID), "Delete session…")))
+			when(p.Session != nil, el("a.button", href("/client/delete", "id", p.ID), "Delete session…")))
 	}
 	return content{title: id, menu: "/clients", body: group(
 		el("div#live-client", live(),
@@ -29,8 +29,10 @@ func (p *clientPage) render(isOperator bool) content {
 		el("div#live-subscriptions", live(), subscriptions),
 		el("section#live-events", live(),
 			el("div.head", el("h2", "History"),
-				when(len(p.Events) > 0, el("a.aside", href("/activity", "client", id, "repeats", "each"), "List each event"))),
-			eventTable(p.Events, "This node has no record of a refusal or a disconnect.")),
+				when(len(p.History.Events) > 0, el("a.aside", href("/activity", "client", id, "repeats", "each"), "List each event"))),
+			coverageNotice(p.History.Coverage),
+			eventTable(p.History.Events,
+				either(p.History.Coverage != nil, "There is", "This node has")+" no record of a refusal or a disconnect.")),
 	)}
 }
 
@@ -49,7 +51,8 @@ func (p *clientPage) details() node {
 	if c := p.Connection; c != nil {
 		warning, connection = sentence("p.banner.look", connectionWarning(c)), connectionFacts(c)
 	}
-	return group(warning, el("dl.facts",
+	return group(coverageNotice(p.Coverage), warning, el("dl.facts",
+		when(p.NodeID != "", fact("Node", el("a", href("/nodes"), p.Node().Label()))),
 		when(p.User != "", fact("User", el("a", href("/clients", "user", p.User), attr("title", "List the clients of this user"), p.User))),
 		connection, fact("Session", sessionLifetime(p.Session))))
 }
@@ -119,7 +122,7 @@ func (p *clientPage) subscriptions() node {
 				return el("tr", cell("Filter", topicLink(f.Filter)), numberCell("QoS", f.QoS), cell("Since", age(f.Since)),
 					el("td.faint", when(f.Given, "implicit"), when(f.Partly, " restricted by permissions"), when(f.NoLocal, " No Local")))
 			}))
-	case p.State == admin.Elsewhere && p.Session == nil:
+	case p.State == admin.Elsewhere && p.Session == nil && p.Connection == nil:
 		list = empty("Only the node that this client is connected to knows its subscriptions.")
 	}
 	return el("section", el("h2", "Subscriptions"), list)

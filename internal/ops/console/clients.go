@@ -2,11 +2,13 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
@@ -64,7 +66,7 @@ func (p *clientsPage) Link(name, value string) string {
 type clientPage struct {
 	*admin.Client // nil if the client no longer exists
 	RequestedID   string
-	Events        []admin.Event
+	History       admin.EventPage
 	Ban           *admin.Ban
 	Backlog       *admin.Backlog
 	BacklogFault  error
@@ -72,15 +74,16 @@ type clientPage struct {
 
 func (c *Console) client(r *http.Request) (page, error) {
 	id, user := r.URL.Query().Get("id"), ""
-	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows, Fold: true}).Events}
+	p := &clientPage{RequestedID: id}
 	var err error
-	p.Client, err = c.Admin.Client(id)
+	p.Client, p.History, err = c.findClient(r.Context(), id)
 	if err == nil {
 		user = p.User
 	}
 	p.Ban = c.Admin.FindBan(id, user)
 	var fault *admin.Error
-	if isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound; err != nil && (!isGone || (len(p.Events) == 0 && p.Ban == nil)) {
+	isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound
+	if err != nil && (!isGone || (len(p.History.Events) == 0 && p.Ban == nil)) {
 		return nil, err
 	}
 	if p.Client != nil && p.State == admin.Offline {
@@ -92,10 +95,26 @@ func (c *Console) client(r *http.Request) (page, error) {
 	return p, nil
 }
 
+// findClient returns a client's details, and its events on all nodes even if the client is not
+// found. It asks for both at once, so that a silent node delays a page only once.
+func (c *Console) findClient(ctx context.Context, id string) (*admin.Client, admin.EventPage, error) {
+	var history admin.EventPage
+	var historyErr error
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		q := admin.ClusterEventQuery{EventQuery: admin.EventQuery{Client: id, Limit: pageRows, Fold: true}, Node: admin.AllNodes}
+		history, historyErr = c.Admin.Cluster().Events(ctx, q)
+	})
+
+	one, err := c.Admin.Cluster().Client(ctx, id)
+	asking.Wait()
+	return one, history, cmp.Or(err, historyErr)
+}
+
 func clientPath(id string) string { return address("/client", "id", id) }
 
 func (c *Console) confirmDisconnect(r *http.Request) (page, error) {
-	one, err := c.Admin.Client(r.FormValue("id"))
+	one, err := c.Admin.Cluster().Client(r.Context(), r.FormValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -111,12 +130,12 @@ func (c *Console) confirmDisconnect(r *http.Request) (page, error) {
 
 func (c *Console) disconnect(r *http.Request) (string, error) {
 	id := r.FormValue("id")
-	err := c.Admin.Disconnect(r.Context(), id)
+	_, err := c.Admin.Cluster().Disconnect(r.Context(), id)
 	return clientPath(id) + "&note=disconnected", err
 }
 
 func (c *Console) confirmDelete(r *http.Request) (page, error) {
-	one, err := c.Admin.Client(r.FormValue("id"))
+	one, err := c.Admin.Cluster().Client(r.Context(), r.FormValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -129,6 +148,6 @@ func (c *Console) confirmDelete(r *http.Request) (page, error) {
 
 func (c *Console) deleteSession(r *http.Request) (string, error) {
 	id := r.FormValue("id")
-	err := c.Admin.EndSession(r.Context(), id)
+	_, err := c.Admin.Cluster().EndSession(r.Context(), id)
 	return "/clients?note=deleted", err
 }

@@ -27,13 +27,14 @@ func (p *whyPage) render(bool) content {
 }
 
 func conclusion(e *admin.Explanation) node {
+	who := either(e.Coverage != nil, "The cluster", "This node")
 	switch {
 	case e.Cause != "":
 		return el("section.health.look", el("h2", capital(e.Cause)), remedy("p", e.Remedy), sentence("p.faint", e.Unknown))
 	case e.Unknown != "":
-		return el("section.health", el("h2", "This node cannot tell"), sentence("p", e.Unknown))
+		return el("section.health", el("h2", who, " cannot tell"), sentence("p", e.Unknown))
 	}
-	return el("section.health", el("h2", "This node found no problem"))
+	return el("section.health", el("h2", who, " found no problem"))
 }
 
 func (p *tracePage) render(isOperator bool) content {

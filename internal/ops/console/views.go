@@ -50,7 +50,7 @@ func (c *Console) why(r *http.Request) (page, error) {
 		return p, nil
 	}
 	var err error
-	p.Explanation, err = c.Admin.Explain(p.Topic, p.Client)
+	p.Explanation, err = c.Admin.Cluster().Explain(r.Context(), p.Topic, p.Client)
 	return p, err
 }
 

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"time"
@@ -87,6 +86,8 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 	var d details
 	d.add("Client", client.ID)
 	d.add("State", stateName(client.State, client.Bridge))
+	d.add("Bridge", when(client.State == admin.Elsewhere && client.Connection != nil, client.Bridge))
+	d.add("Node", client.Node().Label())
 	d.add("User", client.User)
 	if n := client.Connection; n != nil {
 		d.addf("Connection", "%s from %s on %s", n.Protocol, n.Address, n.Listener)
@@ -111,7 +112,10 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 			when(f.RetainAsPublished, "retain as published"), when(f.Identifier != 0, fmt.Sprint("identifier ", f.Identifier)),
 			when(f.Given, "implicit"), when(f.Partly, "limited by permissions")))
 	}
-	if client.State == admin.Elsewhere && client.Session == nil {
+	if client.Coverage != nil {
+		defer e.notes([]string{client.Coverage.Note})
+	}
+	if client.State == admin.Elsewhere && client.Session == nil && client.Connection == nil {
 		defer e.notes([]string{"Only the node that this client is connected to knows its subscriptions."})
 	}
 	return e.describe(found, d)
@@ -132,9 +136,14 @@ func (c *clientsDisconnect) Execute(ctx context.Context, e *Env) error {
 	if err := c.confirm(ctx, e, fmt.Sprintf("disconnect client %q", c.ID)); err != nil {
 		return err
 	}
-	var response json.RawMessage
+	var response object[admin.NodeRef]
 	if err := e.API.Post(ctx, "/client/disconnect", api.NamedBody{ID: c.ID}, &response); err != nil {
 		return err
 	}
-	return e.report(response, "disconnected client %q", c.ID)
+	return e.report(response, "disconnected client %q%s", c.ID, onNode(response.value))
+}
+
+// onNode returns a suffix that names a node of a cluster, or "" if there is none.
+func onNode(node admin.NodeRef) string {
+	return when(node.ID != "", " on node "+node.Label())
 }

@@ -17,7 +17,7 @@ type Explain struct {
 
 // Help returns the text that is printed after the usage line.
 func (*Explain) Help() string {
-	return "Queries the running node. With only --client, it reports that client's state. " +
+	return "Queries the running node, or all nodes of a cluster. With only --client, it reports that client's state. " +
 		"Exits with status 1 if something blocks the messages. Example: rocketmqtt explain fleet/7/set --client 7"
 }
 
@@ -54,7 +54,11 @@ func formatExplanation(found *admin.Explanation) string {
 	if found.Cause != "" {
 		fmt.Fprintf(&b, "%-9s %s\n%-9s %s\n", "CAUSE", termtext.Escape(found.Cause), "", termtext.Escape(found.Remedy))
 	} else if found.Unknown == "" {
-		b.WriteString("ok        nothing on this node blocks delivery\n")
+		where := "this node"
+		if c := found.Coverage; c != nil && len(c.Nodes) > 1 {
+			where = fmt.Sprintf("the %d nodes", len(c.Nodes))
+		}
+		fmt.Fprintf(&b, "%-9s nothing on %s blocks delivery\n", "ok", where)
 	}
 	return b.String()
 }

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
@@ -74,9 +73,9 @@ func (c *sessionsDelete) Execute(ctx context.Context, e *Env) error {
 	if err := c.confirm(ctx, e, fmt.Sprintf("delete the session of client %q and its pending messages", c.ID)); err != nil {
 		return err
 	}
-	var response json.RawMessage
+	var response object[admin.NodeRef]
 	if err := e.API.Delete(ctx, "/client", params("id", c.ID), &response); err != nil {
 		return err
 	}
-	return e.report(response, "deleted the session of client %q", c.ID)
+	return e.report(response, "deleted the session of client %q%s", c.ID, onNode(response.value))
 }
