@@ -91,6 +91,9 @@ func (ac *AccessControl) LogOut(w http.ResponseWriter, r *http.Request) {
 	http.SetCookie(w, cookie(r, "", -1))
 }
 
+// HasLoginCookie reports whether the browser has sent a login cookie, whether or not it is valid.
+func HasLoginCookie(r *http.Request) bool { return len(r.CookiesNamed(cookieName)) > 0 }
+
 func cookie(r *http.Request, value string, age int) *http.Cookie {
 	secure := r.TLS != nil || strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https")
 	return &http.Cookie{

@@ -165,7 +165,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 	who := operator.CallerOf(r.Context())
 	switch {
 	case who.Role == operator.NoRole:
-		http.Redirect(w, r, address("/login", "to", r.URL.RequestURI()), http.StatusSeeOther)
+		http.Redirect(w, r, c.loginAddress(r), http.StatusSeeOther)
 		return false
 	case who.Role == operator.Provisioner && r.URL.Path == "/":
 		http.Redirect(w, r, usersPath, http.StatusSeeOther)

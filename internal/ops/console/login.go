@@ -6,23 +6,43 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
+
+// loginAddress returns the login page for a request that has no valid login. In a cluster, it notes
+// a rejected cookie, which may be a login from another node.
+func (c *Console) loginAddress(r *http.Request) string {
+	if api.HasLoginCookie(r) && !c.Admin.Cluster().IsStandalone() {
+		return address("/login", "to", r.URL.RequestURI(), "rejected", "true")
+	}
+	return address("/login", "to", r.URL.RequestURI())
+}
 
 // showLogin shows the login form, or redirects a user who is already logged in.
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
-	if operator.CallerOf(r.Context()).Role != operator.NoRole {
-		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
+	form := &loginForm{To: r.URL.Query().Get("to"), CookieRejected: r.URL.Query().Has("rejected")}
+
+	// Behind a round-robin load balancer, the node that accepts the cookie and a node that rejects
+	// it would otherwise redirect the browser to each other forever.
+	if operator.CallerOf(r.Context()).Role != operator.NoRole && !form.CookieRejected {
+		http.Redirect(w, r, localPath(form.To), http.StatusSeeOther)
 		return
 	}
-	c.show(w, r, http.StatusOK, &loginForm{To: r.URL.Query().Get("to")})
+	c.show(w, r, http.StatusOK, form)
 }
 
-type loginForm struct{ To, Name, Fault string }
+type loginForm struct {
+	To, Name, Fault string
+	CookieRejected  bool
+}
 
 func (f *loginForm) render(bool) content {
 	return content{title: "Log in", body: el("form.login", postTo("/login"),
 		el("h1", "Log in"),
 		when(f.Fault != "", el("p.banner.ill", attr("role", "alert"), capital(f.Fault), ".")),
+		when(f.CookieRejected, el("p.banner.look", attr("role", "status"),
+			"Your login has ended, or it belongs to another node. If this keeps happening, turn on session affinity "+
+				"in the load balancer, so that a browser stays on one node.")),
 		hiddenField("to", f.To),
 		el("label", "User name ", el("input", attr("name", "name"), attr("value", f.Name), attr("required"), attr("autofocus"),
 			attr("autocomplete", "username"), attr("autocapitalize", "none"), attr("spellcheck", "false"))),
