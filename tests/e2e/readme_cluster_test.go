@@ -25,6 +25,7 @@ import (
 func TestReadmeCluster(t *testing.T) {
 	c := startReadmeCluster(t, "cluster")
 	c.crossNodes()
+	c.operateFromOneNode()
 	watcher := mqtttest.Connect(t, c.addr(1), mqtttest.Hello("watcher"))
 	watcher.Subscribe("hello/will", 1)
 	device := mqtttest.Connect(t, c.addr(0), mqtttest.Hello("device", withWill))
@@ -39,6 +40,7 @@ func TestReadmeCluster(t *testing.T) {
 func TestReadmeClusterWithoutMeta(t *testing.T) {
 	c := startReadmeCluster(t, "cluster without meta")
 	c.crossNodes()
+	c.operateFromOneNode()
 	wantRefused(t, c.addr(0), mqtttest.Hello("device", withWill), mqtt.ImplementationSpecific)
 	device := mqtttest.Connect(t, c.addr(1), mqtttest.Hello("device"))
 	device.MustSend(&mqtt.Publish{Topic: []byte("hello/state"), Payload: []byte("on"), Retain: true})
@@ -129,6 +131,26 @@ func (c *readmeCluster) crossNodes() {
 	}
 	client := startShell(c.t, commands)
 	testutil.Eventually(c.t, doc.printed, func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
+}
+
+// operateFromOneNode runs the printed commands that ask node-1 about a client of node-2.
+func (c *readmeCluster) operateFromOneNode() {
+	device := mqtttest.Connect(c.t, c.addr(1), mqtttest.Hello("pump-7"))
+	for _, step := range []struct{ command, want string }{
+		{"nodes", "node-2"}, {"clients show", "node-2"}, {"clients disconnect", "pump-7"},
+	} {
+		line := regexp.MustCompile(`go run \S+ ` + step.command + ` .*`).FindString(c.String())
+		testutil.Eventually(c.t, step.command+" prints "+step.want, func() bool {
+			cmd := exec.CommandContext(c.t.Context(), "sh", "-c", line)
+			cmd.Dir = repository
+			out, err := cmd.CombinedOutput()
+			return err == nil && strings.Contains(string(out), step.want)
+		})
+	}
+
+	if d := mqtttest.Expect[mqtt.Disconnect](device); d.Code != mqtt.AdministrativeAction {
+		c.t.Errorf("got %+v, want Administrative Action", d)
+	}
 }
 
 // interrupt does what Ctrl-C does, and checks that no process or file is left.

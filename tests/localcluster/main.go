@@ -151,7 +151,7 @@ func run(ctx context.Context, o options) error {
 func printInstructions(nodes []*node, namesrv, dir string) {
 	fmt.Print("\nThe cluster is ready.\n\n")
 	for _, n := range nodes {
-		fmt.Printf("  %s    MQTT 127.0.0.1:%d, console http://127.0.0.1:%d, pid %d\n", n.name, n.mqttPort, n.consolePort, n.cmd.Process.Pid)
+		fmt.Printf("  %s    MQTT 127.0.0.1:%d, console %s, pid %d\n", n.name, n.mqttPort, n.consoleURL(), n.cmd.Process.Pid)
 	}
 	fmt.Printf(`  RocketMQ  NAMESRV_ADDR=%s
   Logs      %s
@@ -160,9 +160,27 @@ In another terminal, publish on one node and receive on the other:
 
   go run ./cmd/rocketmqtt pub -p %d -t hello/cluster -q 1 -m 'across the nodes'
   go run ./cmd/rocketmqtt sub -p %d -t 'hello/#' -v --from 1h
-
-The nodes' warnings and errors appear below. Ctrl-C stops everything and deletes the data.
 `, namesrv, dir, nodes[0].mqttPort, nodes[1].mqttPort)
+
+	printOperatorCommands(nodes[0], nodes[1])
+	fmt.Println("\nThe nodes' warnings and errors appear below. Ctrl-C stops everything and deletes the data.")
+}
+
+// printOperatorCommands prints commands that ask one node about the other.
+func printOperatorCommands(asked, other *node) {
+	fmt.Printf(`
+Either node answers for the whole cluster. Connect a device to %[2]s, and leave it running:
+
+  go run ./cmd/rocketmqtt sub -p %[3]d -i pump-7 -c -q 1 -t 'hello/#'
+
+Then open %[4]s/nodes, or ask %[1]s with these commands:
+
+  go run ./cmd/rocketmqtt nodes --console %[4]s
+  go run ./cmd/rocketmqtt clients show pump-7 --console %[4]s
+  go run ./cmd/rocketmqtt clients disconnect pump-7 --yes --console %[4]s
+
+To see %[2]s fail, run "kill -9 %[5]d", and list the nodes again after 10 s.
+`, asked.name, other.name, other.mqttPort, asked.consoleURL(), other.cmd.Process.Pid)
 }
 
 func warnOf(err error) {

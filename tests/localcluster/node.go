@@ -32,6 +32,8 @@ type node struct {
 	ready, exited chan struct{}
 }
 
+func (n *node) consoleURL() string { return fmt.Sprint("http://127.0.0.1:", n.consolePort) }
+
 // start starts the node with its data and its log in dir.
 func (n *node) start(binary, dir string, settings ...string) error {
 	args := []string{"serve", "--data-dir", filepath.Join(dir, n.name)}
