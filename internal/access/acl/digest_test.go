@@ -1,0 +1,45 @@
+package acl
+
+import "testing"
+
+func digestOf(t *testing.T, text string) string {
+	t.Helper()
+	rules, err := Parse(text, []byte(text)) // each file has its own name
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rules.Digest()
+}
+
+func TestDigest(t *testing.T) {
+	seen := map[string]string{}
+	for _, equivalent := range [][]string{
+		{"", "# nothing\n\nuser u"},
+		{"topic a", "# note\r\n  topic  readwrite  a \r\n", "topic a\ntopic a", "topic write a\ntopic read a"},
+		{"topic read a"},
+		{"topic deny a"},
+		{"topic b"},
+		{"pattern a", "user u\npattern a"},
+		{"user pattern\ntopic a"},
+		{"topic a\ntopic b\ntopic deny c", "topic deny c\ntopic b\ntopic a"},
+		{"user u\ntopic a\nuser v\ntopic b", "user v\ntopic b\nuser u\ntopic a"},
+		{"user u\ntopic b\nuser v\ntopic a"},
+	} {
+		want := digestOf(t, equivalent[0])
+		if other, taken := seen[want]; taken {
+			t.Errorf("%q and %q have the same digest", other, equivalent[0])
+		}
+		seen[want] = equivalent[0]
+		for _, text := range equivalent[1:] {
+			if digestOf(t, text) != want {
+				t.Errorf("%q and %q have different digests", text, equivalent[0])
+			}
+		}
+	}
+}
+
+func TestDigestIsTheSameInEveryRelease(t *testing.T) {
+	if got, want := digestOf(t, "user u\ntopic read a\npattern deny b/%c"), "56734d4f0ba21d1a"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
