@@ -1,0 +1,39 @@
+package agreement
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// maxValueLength is the number of characters from which a value is abbreviated. A list of topics
+// can be far too long for a log line.
+const maxValueLength = 200
+
+// Settings holds one node's values of the keys that must agree. It is immutable. Its JSON is a
+// format between releases.
+type Settings struct {
+	Digest string            `json:"digest"` // identifies Values
+	Values map[string]string `json:"values"` // by key
+}
+
+// NewSettings copies the values. It replaces the end of a long value with a digest.
+func NewSettings(values map[string]string) Settings {
+	s := Settings{Values: make(map[string]string, len(values))}
+	var all []byte
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		// JSON would replace invalid UTF-8, but only in the copy that the other nodes receive.
+		runes := []rune(values[key])
+		value := string(runes)
+		if len(runes) > maxValueLength {
+			value = string(runes[:maxValueLength]) + "... (digest " + digest([]byte(value)) + ")"
+		}
+		s.Values[key] = value
+		all = fmt.Appendf(all, "%s=%q\n", key, value)
+	}
+	s.Digest = digest(all)
+	return s
+}
+
+func digest(b []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(b)) }
