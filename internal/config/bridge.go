@@ -43,31 +43,32 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 	return []Key{
 		field(s, "address", "", bridgeAddresses(), func(b *Bridge) *[]bridge.Address { return &b.Addresses },
 			"Addresses of the remote broker that the bridge NAME connects to. An address without a scheme uses TLS if caFile, caPath "+
-				"or certFile is set. See docs/guides/bridges.md.", secretQuery),
+				"or certFile is set. See docs/guides/bridges.md.", secretQuery, mustAgreeAs(bridgeHosts)),
 		field(s, "topics", "", bridgeRules(), func(b *Bridge) *string { return &b.topics },
 			"The topics to forward, as rules in mosquitto's format, separated by semicolons: "+
-				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage."),
+				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage.",
+			mustAgreeAs(parsedBridgeRules)),
 		field(s, "roundRobin", "false", bools(), func(b *Bridge) *bool { return &b.RoundRobin },
-			"Whether all addresses are equal. Otherwise the bridge returns to the first address as soon as it is reachable."),
+			"Whether all addresses are equal. Otherwise the bridge returns to the first address as soon as it is reachable.", mustAgree),
 		field(s, "bindAddress", "", texts(), func(b *Bridge) *string { return &b.BindAddr },
 			"Local IP address to connect from. Default: chosen by the system."),
 		field(s, "outgoingRetain", "true", bools(), func(b *Bridge) *bool { return &b.OutgoingRetain },
-			"Whether outgoing messages keep their RETAIN flag. Turn it off for an MQTT 3 broker without retained messages."),
+			"Whether outgoing messages keep their RETAIN flag. Turn it off for an MQTT 3 broker without retained messages.", mustAgree),
 		field(s, "maxPacketSize", "0", sizeInts(0, 256<<20), func(b *Bridge) *int { return &b.MaxPacket },
-			"Larger outgoing packets are dropped and counted. 0 means that only the limit of an MQTT 5 broker applies."),
+			"Larger outgoing packets are dropped and counted. 0 means that only the limit of an MQTT 5 broker applies.", mustAgree),
 		field(s, "maxInflight", "100", ints(1, 4096), func(b *Bridge) *int { return &b.MaxInflight },
 			"Maximum number of unacknowledged messages in each direction. An MQTT 5 broker may lower it. Unless this is set or the "+
-				"remote broker announces a limit, at most 19 outgoing messages have QoS 2, because mosquitto discards more."),
+				"remote broker announces a limit, at most 19 outgoing messages have QoS 2, because mosquitto discards more.", mustAgree),
 		field(s, "maxQueuedMessages", "0", ints(0, 1_000_000_000), func(b *Bridge) *int { return &b.MaxQueued },
 			"Maximum number of QoS 1 and 2 messages that wait while the bridge is down or lagging. The oldest are forwarded and "+
-				"the rest are dropped. 0 means no limit."),
+				"the rest are dropped. 0 means no limit.", mustAgree),
 		field(s, "maxPublishRate", "0", ints(0, 1_000_000), func(b *Bridge) *int { return &b.MaxPublishRate },
-			"Maximum number of outgoing messages per second. With 0, the bridge finds the remote broker's limit by itself."),
+			"Maximum number of outgoing messages per second. With 0, the bridge finds the remote broker's limit by itself.", mustAgree),
 		field(s, "notifications", bridge.NotifyBoth, bridgeNotifications(), func(b *Bridge) *string { return &b.Notifications },
 			"Whether the bridge publishes a retained 1 or 0 on both brokers when it connects or disconnects. "+
-				"local publishes it only here."),
+				"local publishes it only here.", mustAgree),
 		field(s, "notificationTopic", "", texts(), func(b *Bridge) *string { return &b.NotificationTopic },
-			"Topic of the notifications. Default: $SYS/broker/connection/CLIENTID/state."),
+			"Topic of the notifications. Default: $SYS/broker/connection/CLIENTID/state.", mustAgree),
 	}
 }
 
@@ -77,30 +78,32 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 	}, "3.1", "3.1.1", "5")
 	return []Key{
 		field(s, "protocolVersion", "3.1.1", versions, func(b *Bridge) *mqtt.Version { return &b.Version },
-			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it."),
+			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it.",
+			mustAgree),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
-			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster."),
+			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster.", mustAgree),
 		field(s, "localClientId", "", texts(), func(b *Bridge) *string { return &b.LocalClientID },
 			"The local_clientid that the bridge had in mosquitto. The command import needs it to find the bridge's queue."),
 		field(s, "username", "", texts(), func(b *Bridge) *string { return &b.Username }, "User name on the remote broker."),
 		field(s, "password", "", texts(), func(b *Bridge) *string { return &b.Password }, "Password on the remote broker.", secret),
 		field(s, "cleanSession", "false", bools(), func(b *Bridge) *bool { return &b.CleanSession },
-			"Whether the remote broker discards the bridge's session, and its incoming messages, when the connection ends."),
+			"Whether the remote broker discards the bridge's session, and its incoming messages, when the connection ends.", mustAgree),
 		field(s, "localCleanSession", "", bools(), func(b *Bridge) *bool { return &b.LocalCleanSession },
-			"Whether outgoing messages are dropped while the bridge is disconnected. Default: the value of cleanSession."),
+			"Whether outgoing messages are dropped while the bridge is disconnected. Default: the value of cleanSession.", mustAgree),
 		field(s, "sessionExpiry", "never", durations(time.Second, 3650*24*time.Hour, true),
-			func(b *Bridge) *time.Duration { return &b.sessionExpiry }, "How long an MQTT 5 broker is asked to keep the bridge's session."),
+			func(b *Bridge) *time.Duration { return &b.sessionExpiry }, "How long an MQTT 5 broker is asked to keep the bridge's session.",
+			mustAgree),
 		field(s, "keepAlive", "60s", durations(time.Second, math.MaxUint16*time.Second, false),
-			func(b *Bridge) *time.Duration { return &b.KeepAlive }, "Keep-alive interval of the connection."),
+			func(b *Bridge) *time.Duration { return &b.KeepAlive }, "Keep-alive interval of the connection.", mustAgree),
 		field(s, "tryPrivate", "true", bools(), func(b *Bridge) *bool { return &b.TryPrivate },
 			"Whether the bridge identifies itself as a bridge in MQTT 3, so that the remote broker preserves RETAIN flags and does not "+
-				"return the bridge's own messages. If they come back anyway, the bridge filters them itself."),
+				"return the bridge's own messages. If they come back anyway, the bridge filters them itself.", mustAgree),
 		field(s, "attemptUnsubscribe", "true", bools(), func(b *Bridge) *bool { return &b.AttemptUnsubscribe },
 			"Whether the bridge unsubscribes from the remote topics that it no longer needs. Without this, it cannot check "+
-				"whether a retained message was deleted on the remote broker during an outage."),
+				"whether a retained message was deleted on the remote broker during an outage.", mustAgree),
 		field(s, "remoteIsRocketmqtt", "false", bools(), func(b *Bridge) *bool { return &b.RemoteIsRocketmqtt },
 			"Whether all addresses lead to rocketmqtt 0.4 or later, which the bridge can ask where its backlog ends. With MQTT 5, "+
-				"the bridge recognizes version 0.6 and later by itself."),
+				"the bridge recognizes version 0.6 and later by itself.", mustAgree),
 	}
 }
 
@@ -109,16 +112,18 @@ func bridgeStartFields(s instance[Bridge]) []Key {
 	return []Key{
 		field(s, "startType", bridge.StartAutomatic, oneOf(bridge.StartAutomatic, bridge.StartLazy, bridge.StartOnce),
 			func(b *Bridge) *string { return &b.StartType },
-			"automatic stays connected. lazy disconnects after idleTimeout, until threshold messages are waiting. once never reconnects."),
+			"automatic stays connected. lazy disconnects after idleTimeout, until threshold messages are waiting. once never reconnects.",
+			mustAgree),
 		field(s, "threshold", "10", ints(1, math.MaxInt32), func(b *Bridge) *int { return &b.Threshold },
-			"Number of waiting messages at which a lazy bridge connects. Values above maxInflight act as maxInflight."),
+			"Number of waiting messages at which a lazy bridge connects. Values above maxInflight act as maxInflight.", mustAgree),
 		field(s, "idleTimeout", "60s", durations(time.Second, 30*24*time.Hour, false),
-			func(b *Bridge) *time.Duration { return &b.IdleTimeout }, "How long a lazy bridge stays connected without messages."),
+			func(b *Bridge) *time.Duration { return &b.IdleTimeout }, "How long a lazy bridge stays connected without messages.",
+			mustAgree),
 		field(s, "reconnectMin", "5s", delays, func(b *Bridge) *time.Duration { return &b.ReconnectMin },
 			"Shortest delay before reconnecting. The delay grows with random jitter. If the remote broker closes the connection "+
-				"instead of accepting a message, the first attempts come sooner."),
+				"instead of accepting a message, the first attempts come sooner.", mustAgree),
 		field(s, "reconnectMax", "30s", delays, func(b *Bridge) *time.Duration { return &b.ReconnectMax },
-			"Longest delay before reconnecting."),
+			"Longest delay before reconnecting.", mustAgree),
 	}
 }
 
@@ -134,10 +139,11 @@ func bridgeTLSFields(s instance[Bridge]) []Key {
 			"PEM file with the bridge's client certificate. The TLS files are read again for each connection."),
 		field(s, "keyFile", "", files(), func(b *Bridge) *string { return &b.TLS.KeyFile }, "PEM file with the key of certFile."),
 		field(s, "insecure", "false", bools(), func(b *Bridge) *bool { return &b.TLS.Insecure },
-			"Whether to accept a certificate for a different host name. It must still be signed by a trusted CA."),
+			"Whether to accept a certificate for a different host name. It must still be signed by a trusted CA.", mustAgree),
 		field(s, "alpn", "", texts(), func(b *Bridge) *string { return &b.TLS.ALPN },
-			"Protocol name to request with ALPN, such as x-amzn-mqtt-ca."),
-		field(s, "tlsVersion", "1.2", versions, func(b *Bridge) *uint16 { return &b.TLS.MinVersion }, "Lowest TLS version to accept."),
+			"Protocol name to request with ALPN, such as x-amzn-mqtt-ca.", mustAgree),
+		field(s, "tlsVersion", "1.2", versions, func(b *Bridge) *uint16 { return &b.TLS.MinVersion }, "Lowest TLS version to accept.",
+			mustAgree),
 	}
 }
 

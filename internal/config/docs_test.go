@@ -61,18 +61,26 @@ func confFile(file string, keys []Key) string {
 		"# default. Remove the # to change a value. See docs/reference/configuration.md for all keys.\n", file)
 	for _, k := range keys {
 		if k.File == file && k.IgnoredReason == "" {
-			fmt.Fprintf(&b, "\n%s#%s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
+			fmt.Fprintf(&b, "\n%s#%s=%s\n", confComment(k), k.Name, k.Default)
 		}
 	}
 	for _, k := range SectionKeys() {
 		if k.File == file {
-			fmt.Fprintf(&b, "\n%s# %s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
+			fmt.Fprintf(&b, "\n%s# %s=%s\n", confComment(k), k.Name, k.Default)
 		}
 	}
 	if file == MetaConf {
 		b.WriteString("\n# There is no meta service. The Java proxy's keys for it are accepted and ignored.\n")
 	}
 	return b.String()
+}
+
+func confComment(k Key) string {
+	text := k.Doc + " Allowed values: " + k.Allowed + "."
+	if k.MustAgree {
+		text += " The nodes of a cluster must agree on it."
+	}
+	return wrap(text, 100)
 }
 
 // wrap breaks text into comment lines of at most width characters.

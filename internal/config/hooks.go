@@ -64,7 +64,8 @@ func hookKeys() []Key {
 
 		key(ServiceConf, "httpAclUrl", "", urls(), func(c *Config) *string { return &c.HTTP.ACL.URL },
 			"URL of the server that decides what clients may publish and read. "+
-				"If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretQuery),
+				"If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretQuery,
+			mustAgreeAs(presence)),
 		key(ServiceConf, "httpAclBody", "", bodies(), func(c *Config) **string { return &c.HTTP.ACL.Body },
 			bodyDoc+"Default: the preset's body, or JSON with clientid, username, action and topic.", secret),
 		key(ServiceConf, "httpAclHeaders", "", headers, func(c *Config) *[]string { return &c.HTTP.ACL.Headers }, headersDoc, secret),

@@ -36,11 +36,16 @@ type Key struct {
 	KeepSpaces     bool                // leading and trailing whitespace is part of the value
 	FreeText       bool                // the value may be any text, including quotes
 	Reloadable     bool                // a change takes effect on SIGHUP, without a restart
+	MustAgree      bool                // the nodes of a cluster need the same value
 
 	field   string // last part of the name if the key belongs to a section
 	set     func(*Config, string) error
 	get     func(*Config) string
 	suspect func(*Config) string // see kind.suspect; may be nil
+
+	// These fields refine MustAgree, and may be nil. See mustAgreeAs and comparedIf.
+	comparedForm func(string) string
+	isCompared   func(*Config) bool
 }
 
 // value returns the key's effective value in c, with secrets masked.

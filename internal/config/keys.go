@@ -126,7 +126,8 @@ func clientKeys() []Key {
 			"Maximum keep-alive interval. An MQTT 5 client that requests more is assigned this value. 0 means no limit."),
 		key(ConnectConf, "maxSessionExpiry", "7d", durations(time.Second, (math.MaxUint32-1)*time.Second, true),
 			func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
-			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0."),
+			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0.",
+			mustAgree),
 		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16),
 			func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
 			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send.", java),
@@ -149,7 +150,7 @@ func clientKeys() []Key {
 				"If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
 			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (return "+
-				"code 3 in MQTT 3). Existing sessions can still be resumed."),
+				"code 3 in MQTT 3). Existing sessions can still be resumed.", mustAgree),
 	}
 }
 
@@ -252,11 +253,12 @@ func eventKeys() []Key {
 		key(ServiceConf, "p2p", "", bools(), func(c *Config) *bool { return &c.Topics.P2P },
 			"Deliver messages published to FIRST-LEVEL/p2p/CLIENT-ID, and to topics below it, "+
 				"to that client without a subscription. On RocketMQ, this applies to the first-level topics in "+
-				"staticFirstTopics and ALL_FIRST_TOPICS, which must be the same on all nodes. Default: true on RocketMQ, otherwise false."),
+				"staticFirstTopics and ALL_FIRST_TOPICS. Default: true on RocketMQ, otherwise false.", mustAgree),
 		key(ServiceConf, "clientEventTopic", "off", topicNames(), func(c *Config) *string { return &c.Topics.ClientEvents },
 			"First-level topic for the events that report when and why clients connect and disconnect. "+
 				"It is also the name of their RocketMQ topic. Each event is published to this name followed by a slash and the "+
-				"client ID. Clients may subscribe to these topics but not publish to them. See docs/reference/client-events.md."),
+				"client ID. Clients may subscribe to these topics but not publish to them. See docs/reference/client-events.md.",
+			mustAgree),
 	}
 }
 
@@ -285,10 +287,10 @@ func rocketmqKeys() []Key {
 				"A relative path is resolved against the conf directory. Default: the system's CAs."),
 		key(ServiceConf, "rocketmqCluster", "", texts(), func(c *Config) *string { return &c.RocketMQ.ClusterName },
 			"RocketMQ cluster to use (brokerClusterName) if several clusters are registered with the name servers. "+
-				"Default: all brokers are treated as one cluster.", keepSpaces),
+				"Default: all brokers are treated as one cluster.", keepSpaces, mustAgree),
 		key(ServiceConf, "replacedBrokers", "", replacements(), func(c *Config) *map[string]string { return &c.RocketMQ.ReplacedBrokers },
 			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the "+
-				"sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
+				"sessions and retained messages, such as broker-b:broker-a. Do not remove entries.", mustAgree),
 	}
 }
 
@@ -298,11 +300,12 @@ func clusterKeys() []Key {
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
 			"First-level topics that the node creates in RocketMQ and consumes from startup, before it accepts clients. "+
 				"The list is optional, because other topics are consumed as soon as a client subscribes to them. "+
-				"The embedded store always covers every topic."),
+				"The embedded store always covers every topic. The lists of the nodes may differ if p2p is false.",
+			mustAgreeAs(unordered(",")), comparedIf(hasP2P)),
 		key(ServiceConf, "percentFirstTopics", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.PercentFirstTopics },
 			"Give first-level topics that contain %, such as inst1%shop in the namespace inst1, their own RocketMQ topics, "+
 				"as the Java proxy does. If false, their messages go to defaultTopic. "+
-				"Names that begin with %, such as %RETRY%group, always go there. Use the same value on all nodes."),
+				"Names that begin with %, such as %RETRY%group, always go there.", mustAgree),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.Cluster.LocalAddress },
 			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. "+
 				"A node does not need an address, so all hosts can share the same conf files."),
@@ -314,33 +317,33 @@ func clusterKeys() []Key {
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
 			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic. "+
 				"That is the case if the name is not valid in RocketMQ, maxFirstTopics has been reached, "+
-				"or the topic cannot be created. With off, such messages and subscriptions are rejected."),
+				"or the topic cannot be created. With off, such messages and subscriptions are rejected.", mustAgree),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.RocketMQ.MaxFirstTopics },
-			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic."),
+			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic.", mustAgree),
 		tagRulesKey(),
 		key(ServiceConf, "apsaraProperties", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.Apsara },
 			"Add mqttSecondTopic, mqttRealTopic and qoslevel to each message, for consumers that were written for ApsaraMQ for MQTT. "+
-				"These properties are always read."),
+				"These properties are always read.", mustAgree),
 		key(ServiceConf, "topicQueueNums", "8", ints(1, 1024), func(c *Config) *int { return &c.RocketMQ.TopicQueues },
-			"Number of queues per broker in a newly created RocketMQ topic. Existing topics are never changed."),
+			"Number of queues per broker in a newly created RocketMQ topic. Existing topics are never changed.", mustAgree),
 		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, true),
 			func(c *Config) *time.Duration { return &c.RocketMQ.QueueFailover },
 			"How long publishes wait for an unresponsive broker. After that, its topics move to another broker, "+
 				"and new messages overtake the undelivered ones on the unresponsive broker. If there is no other broker, "+
-				"the publishes are rejected. With never, topics stay and keep their order, and publishes are rejected after 10s. "+
-				"Use the same value on all nodes."),
+				"the publishes are rejected. With never, topics stay and keep their order, and publishes are rejected after 10s.",
+			mustAgree),
 		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false),
 			func(c *Config) *time.Duration { return &c.Cluster.HeartbeatInterval },
-			"Interval at which a node writes a heartbeat to each queue of the session log. Use the same value on all nodes."),
+			"Interval at which a node writes a heartbeat to each queue of the session log.", mustAgree),
 		key(ServiceConf, "nodeTimeout", "6s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Cluster.NodeTimeout },
 			"Time without a heartbeat after which the other nodes declare a node dead, "+
 				"publish its clients' wills and take over its shared subscriptions. "+
-				"It must be at least four times nodeHeartbeatInterval. Use the same value on all nodes."),
+				"It must be at least four times nodeHeartbeatInterval.", mustAgree),
 		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Cluster.HandoffTimeout },
 			"How long a CONNECT waits for the session's previous node to hand it off. "+
-				"After that, the session is taken over by force, and QoS 1 messages may be redelivered."),
+				"After that, the session is taken over by force, and QoS 1 messages may be redelivered.", mustAgree),
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
 			"Set to true to let an upgrade from version 0.2 or earlier continue although some sessions cannot be recovered. "+
 				"The node otherwise names those sessions and exits. No other upgrade needs it."),
@@ -359,11 +362,11 @@ func clusterKeys() []Key {
 			"Whether messages are also written to the LMQs that the clients of Java proxies read. "+
 				"Such messages are sent individually instead of in batches. "+
 				"With auto, messages are written to LMQs while Java proxies use the same RocketMQ and for 3 days afterward, "+
-				"so that clients can move in either direction."),
+				"so that clients can move in either direction.", mustAgree),
 		key(ServiceConf, "clientRetryTopic", "off", topicNames(), func(c *Config) *string { return &c.RocketMQ.RetryTopic },
 			"RocketMQ topic in which Java proxies store the messages that their clients have not acknowledged. "+
 				"A client that moves from a Java proxy to rocketmqtt receives those messages first. "+
-				"rocketmqtt never writes to the topic.", java),
+				"rocketmqtt never writes to the topic.", java, mustAgree),
 		key(ServiceConf, "maxLmqQueues", "20000", ints(1, 10_000_000), func(c *Config) *int { return &c.RocketMQ.MaxLMQs },
 			"Maximum number of per-topic and per-client LMQs that this node writes to within 3 to 6 days. "+
 				"Each LMQ uses a file descriptor on a broker, so without a limit, "+
@@ -376,22 +379,24 @@ func metaKeys() []Key {
 	return []Key{
 		key(ServiceConf, "enableMetaModule", "true", bools(), func(c *Config) *bool { return &c.Meta.Enabled },
 			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in "+
-				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read."),
+				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read.",
+			mustAgree),
 		key(ServiceConf, "willGrace", "10s", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
 			"Grace period in which the clients of a stopped node can reconnect before their wills are published. "+
 				"It starts at the shutdown if other nodes are running, and otherwise at the next startup. "+
-				"With 0, the wills are published immediately."),
+				"With 0, the wills are published immediately.", mustAgree, comparedIf(hasMetaModule)),
 		key(ServiceConf, "retainMsgExpire", "never", milliseconds(time.Second, 3650*24*time.Hour, true),
 			func(c *Config) *time.Duration { return &c.Meta.RetainFor },
 			"Maximum time that a retained message is kept. The Java proxy's default is 259200000 (3 days).",
-			java, javaDefault("259200000")),
+			java, javaDefault("259200000"), mustAgree, comparedIf(hasMetaModule)),
 		key(MetaConf, "maxRetainedTopicNum", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Meta.MaxRetained },
 			"Maximum number of retained messages per first-level topic. "+
 				"Messages to further topics are delivered but not retained. Use maxRetainedBytes to limit the total size.",
 			java, javaDefault("10000"),
-			differs("is enforced; messages beyond the limit are delivered but not retained")),
+			differs("is enforced; messages beyond the limit are delivered but not retained"), mustAgree, comparedIf(hasMetaModule)),
 		key(MetaConf, "maxRetainedBytes", "1GB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Meta.MaxRetainedBytes },
-			"Maximum total size of all retained messages. Messages beyond the limit are delivered but not retained."),
+			"Maximum total size of all retained messages. Messages beyond the limit are delivered but not retained.",
+			mustAgree, comparedIf(hasMetaModule)),
 	}
 }
 

@@ -134,7 +134,8 @@ func accessFields(s instance[Listener]) []Key {
 				"without a password file. Any client can then use any user's permissions and sessions."),
 		field(s, "bindClientId", "", bindings(), func(l *Listener) *string { return &l.BindClientID }, "Overrides bindClientId."),
 		field(s, "aclFile", "", files(), func(l *Listener) *string { return &l.ACLFile },
-			"Overrides aclFile. off means that no file restricts this listener's clients."),
+			"Overrides aclFile. off means that no file restricts this listener's clients.",
+			mustAgreeAs(noRules), comparedIf(func(c *Config) bool { return c.Listener(s.name) != nil })),
 	}
 }
 

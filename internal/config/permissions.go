@@ -6,7 +6,8 @@ func permissionKeys() []Key {
 		key(ServiceConf, "aclFile", "", files(), func(c *Config) *string { return &c.ACL.File },
 			"File of rules for what clients may publish and read, in the format of mosquitto's acl_file. "+
 				"Changes take effect within a second. A relative path is resolved against the conf directory. "+
-				"Default: every client may use every topic. See docs/guides/permissions.md."),
+				"Default: every client may use every topic. See docs/guides/permissions.md.",
+			mustAgreeAs(noRules), comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose),
 			func(c *Config) *string { return &c.ACL.DeniedPublish },
 			"How to respond when an MQTT 3 client publishes to a forbidden topic. "+
@@ -16,7 +17,7 @@ func permissionKeys() []Key {
 				"with 0x87. drop accepts it without the will and logs a warning; mosquitto also accepts such clients."),
 		key(ServiceConf, "showPublishersTo", "", userNames(), func(c *Config) *[]string { return &c.ACL.ShowPublishersTo },
 			"The users whose MQTT 5 subscriptions may ask for the publisher and the time of each message. "+
-				"Use the same value on all nodes. Default: nobody. See docs/guides/security.md."),
+				"Default: nobody. See docs/guides/security.md.", mustAgreeAs(unordered(","))),
 	}
 }
 

@@ -135,6 +135,9 @@ func keyCells(k Key) string {
 	if k.Java {
 		cells += " (J)"
 	}
+	if k.MustAgree {
+		cells += " (=)"
+	}
 	cells += " | " + k.File
 	if k.Default == "" {
 		return cells + " | |"

@@ -34,22 +34,23 @@ func webhookFields(s instance[Webhook]) []Key {
 	filters.suspect = suspectFilters
 	return []Key{
 		field(s, "url", "", urls(), func(w *Webhook) *string { return &w.URL },
-			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretQuery, reloadable),
+			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretQuery, reloadable,
+			mustAgreeAs(urlOrigin)),
 		field(s, "topics", "", filters, func(w *Webhook) *[]string { return &w.Filters },
-			"The topics to post. Only QoS 1 and 2 messages survive an outage.", reloadable),
+			"The topics to post. Only QoS 1 and 2 messages survive an outage.", reloadable, mustAgreeAs(unordered(";"))),
 		field(s, "secret", "", texts(), func(w *Webhook) *string { return &w.secret },
 			"Standard Webhooks secret that signs each request: whsec_ followed by at least 24 random bytes in base64. "+
 				"To replace it, list both secrets for a while, separated by a comma.", secret, reloadable),
 		field(s, "headers", "", headerLists(), func(w *Webhook) *[]string { return &w.headers },
 			"Additional request headers, such as Authorization: Bearer a-secret.", secret, reloadable),
 		field(s, "format", webhook.FormatJSON, oneOf(webhook.FormatJSON, webhook.FormatRaw), func(w *Webhook) *string { return &w.Format },
-			"json posts each message as an object with its topic and publisher. raw posts the bare payload.", reloadable),
+			"json posts each message as an object with its topic and publisher. raw posts the bare payload.", reloadable, mustAgree),
 		field(s, "batchSize", "1", ints(1, 1000), func(w *Webhook) *int { return &w.BatchSize },
 			"Maximum number of messages in a request. Above 1, every body is a JSON array, or with format=raw one payload per line.",
-			reloadable),
+			reloadable, mustAgree),
 		field(s, "dropRejected", "false", bools(), func(w *Webhook) *bool { return &w.DropRejected },
 			"Whether a message that the server answers with 400, 413 or 422 is dropped and counted. Otherwise it is retried, "+
-				"and later messages wait.", reloadable),
+				"and later messages wait.", reloadable, mustAgree),
 		field(s, "caFile", "", files(), func(w *Webhook) *string { return &w.CAFile },
 			"PEM file with the CAs that may sign the server's certificate. Default: the CAs of the system.", reloadable),
 		field(s, "certFile", "", files(), func(w *Webhook) *string { return &w.CertFile },

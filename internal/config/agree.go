@@ -1,0 +1,124 @@
+package config
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+)
+
+// mustAgree marks a key that needs the same value on all nodes of a cluster, because it governs the
+// state that they share, the meaning of a topic, or who may use a topic. A difference is a problem
+// until someone removes it, so do not mark a key that only concerns a node's machine or its own
+// connections. The value is sent to the other nodes, so it must not be a secret.
+//
+// Nodes of different releases compare these values as text, so their format must not change.
+func mustAgree(k *Key) { k.MustAgree = true }
+
+// mustAgreeAs is like mustAgree, but compares the result of form. That function receives the
+// formatted value, and removes the parts that have no meaning or may be secret.
+func mustAgreeAs(form func(string) string) option {
+	return func(k *Key) { k.MustAgree, k.comparedForm = true, form }
+}
+
+// comparedIf exempts the nodes on which a key that must agree does not matter.
+func comparedIf(matters func(*Config) bool) option { return func(k *Key) { k.isCompared = matters } }
+
+func hasMetaModule(c *Config) bool { return c.Meta.Enabled }
+
+func hasP2P(c *Config) bool { return c.Topics.P2P }
+
+func hasPredefinedListener(c *Config) bool {
+	return slices.ContainsFunc(c.AllListeners(), (*Listener).IsPredefined)
+}
+
+// SharedValues returns the values that must agree, by key, for a node that started with one
+// configuration and has last reloaded another. The values of the aclFile keys are empty, because
+// only the node knows which rules it has loaded.
+func SharedValues(started, reloaded *Config) map[string]string {
+	inEffect := func(reloadable bool) *Config {
+		if reloadable {
+			return reloaded
+		}
+		return started
+	}
+
+	values := map[string]string{}
+	for _, k := range Keys() {
+		k.addSharedValue(values, inEffect(k.Reloadable))
+	}
+	for _, s := range sections() {
+		c := inEffect(s.reloadable)
+		for _, name := range s.names(c) {
+			for _, k := range s.keys(name) {
+				k.addSharedValue(values, c)
+			}
+		}
+	}
+	return values
+}
+
+func (k *Key) addSharedValue(values map[string]string, c *Config) {
+	switch {
+	case !k.MustAgree, k.isCompared != nil && !k.isCompared(c):
+	case k.comparedForm != nil:
+		values[k.Name] = k.comparedForm(k.get(c))
+	default:
+		values[k.Name] = k.value(c)
+	}
+}
+
+// unordered returns the form of a list in which order and repetitions have no meaning.
+func unordered(separator string) func(string) string {
+	return func(list string) string { return joinSet(strings.Split(list, separator), separator) }
+}
+
+func joinSet(entries []string, separator string) string {
+	slices.Sort(entries)
+	return strings.Join(slices.Compact(entries), separator)
+}
+
+// noRules omits the path of an ACL file; see SharedValues.
+func noRules(string) string { return "" }
+
+// presence only reveals whether a key is set. It suits a server of which each node may use its own
+// replica.
+func presence(value string) string {
+	if value == "" {
+		return ""
+	}
+	return "set"
+}
+
+// urlOrigin keeps the scheme and the host of a URL, because the rest is often a credential.
+func urlOrigin(value string) string {
+	u, err := url.Parse(redact.URL(value))
+	if err != nil {
+		return ""
+	}
+	return u.Scheme + "://" + strings.ToLower(u.Host)
+}
+
+// bridgeHosts omits the paths and queries of a bridge's addresses. It ignores their order, so that
+// each node can prefer the nearest one.
+func bridgeHosts(value string) string {
+	addresses, _ := bridgeAddresses().parse(value) // already validated
+	hosts := make([]string, len(addresses))
+	for i, a := range addresses {
+		hosts[i] = strings.ToLower(a.HostPort)
+	}
+	return joinSet(hosts, ",")
+}
+
+// parsedBridgeRules spells out the defaults of a bridge's rules. It keeps their order, which
+// decides how topics are renamed, and is part of the bridge's stored state.
+func parsedBridgeRules(value string) string {
+	rules, _ := bridge.ParseRules(value) // already validated
+	texts := make([]string, len(rules))
+	for i, r := range rules {
+		texts[i] = r.String()
+	}
+	return strings.Join(texts, "; ")
+}
