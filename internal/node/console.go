@@ -115,6 +115,8 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.Channel = n.rocketmq.Channel()
+		n.shareSettings()
+		o.SharedSettings = n.settings.shared.get
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
 		o.ShareBans, o.Retire = n.rocketmq.Bans().Share, n.retireBroker
 	}

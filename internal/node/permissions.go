@@ -39,6 +39,7 @@ func (n *Node) watchACL(path string, o *session.Options, listeners ...string) er
 		if err != nil {
 			return err
 		}
+		n.shareRules(rules, listeners)
 		if n.sessions != nil {
 			n.sessions.SetRules(rules, listeners...)
 			logSuspectLines(n.log, rules.Warnings())

@@ -158,6 +158,7 @@ func (n *Node) reload(next *config.Config) {
 		n.auth.keySet.Fetch()
 	}
 	n.updateSettings(next)
+	n.shareSettings()
 	n.problems.Clear(health.RestartRequired, "")
 	if keys := n.keysNeedingRestart(next); len(keys) > 0 {
 		n.problems.Raise("", health.RestartRequired.New("changed settings are not in effect yet: "+strings.Join(keys, ", ")))

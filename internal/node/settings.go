@@ -15,6 +15,7 @@ import (
 type settings struct {
 	values []config.Value // used only by the goroutine of Run
 	shown  atomic.Pointer[[]admin.Setting]
+	shared sharedSettings
 }
 
 func (s *settings) list() []admin.Setting { return *s.shown.Load() }

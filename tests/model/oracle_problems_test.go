@@ -55,6 +55,10 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 			return s.verb() == "broker" && s.from > 0 && s.from <= d.to &&
 				(local.clustered || !local.starts.overlaps(span{s.from + 1, d.from}))
 		})
+	case "SettingsDiffer": // every other change reaches all nodes within one step
+		const rolloutStep = 5 * time.Minute
+		return local.clustered && strings.HasPrefix(p.Text, "orderedGroups ") &&
+			local.unordered.overlaps(now) && local.unordered.overlaps(span{0, d.to - rolloutStep})
 	case "BridgeRemoved":
 		return slices.ContainsFunc(o.consumers, func(c *consumer) bool {
 			return strings.Contains(p.Text, c.label()) && c.removals.overlaps(now)

@@ -195,6 +195,10 @@ var (
 		Name: "ConfigurationNotReloaded",
 		Hint: "fix it and send SIGHUP again, because the node would not start with it",
 	})
+	SettingsDiffer = Configuration.declare(Kind{
+		Name: "SettingsDiffer",
+		Hint: "give the nodes the same value or ACL rules, and reload or restart the ones that you change; see docs/operate/nodes.md",
+	})
 )
 
 // The problems of bridges and webhooks.

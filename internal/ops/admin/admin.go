@@ -107,6 +107,8 @@ type Options struct {
 	// Console and ConsoleLocal are announced to the other nodes; see NodeReport.
 	Console      string
 	ConsoleLocal bool
+	// SharedSettings returns the settings that must agree. It is nil on a standalone node.
+	SharedSettings func() SharedSettings
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.

@@ -9,6 +9,7 @@ type Cluster struct {
 	local    *Admin
 	exchange *peers.Exchange // nil without Options.Channel
 	membership
+	comparer comparer
 }
 
 // Cluster returns the view of all nodes.
@@ -31,6 +32,7 @@ func (c *Cluster) start(a *Admin) {
 		Channel: a.opts.Channel, Name: a.opts.Node, Self: a.opts.PeerID, Operations: served,
 		Status: func() any { return c.status() }, Heard: c.hear,
 	})
+	c.comparer.start(c)
 	c.exchange.Start()
 	c.startWatching()
 }
@@ -40,6 +42,7 @@ func (c *Cluster) Close() {
 	if c.exchange != nil {
 		c.stopping.Store(true)
 		c.stopWatching()
+		c.comparer.close()
 		c.exchange.Close()
 	}
 }

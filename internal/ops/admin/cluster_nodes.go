@@ -74,6 +74,9 @@ func (c *Cluster) hear(a peers.Announcement) {
 
 	c.rosterMu.Lock()
 	defer c.rosterMu.Unlock()
+	if e := c.roster.entries[store.RunOf(a.Node)]; e == nil || e.status.SettingsDigest != s.SettingsDigest {
+		c.comparer.hurry()
+	}
 	c.roster.hear(a.Node, &s, a.Last, time.Now())
 }
 
@@ -154,7 +157,10 @@ func (c *Cluster) member(id uint64) member {
 }
 
 func (e *rosterEntry) member(channelErr error, now time.Time) member {
-	return member{NodeRef: e.ref(now), id: e.id(now), console: e.status.ReachableConsole(), unreachable: e.obstacle(channelErr, now)}
+	return member{
+		NodeRef: e.ref(now), id: e.id(now), console: e.status.ReachableConsole(), unreachable: e.obstacle(channelErr, now),
+		settings: e.status.SettingsDigest,
+	}
 }
 
 // Stats returns the metrics about the nodes. It does not wait for the session log.

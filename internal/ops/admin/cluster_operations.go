@@ -13,5 +13,6 @@ func remoteOperations() []remoteOperation {
 		opEvents,
 
 		// Settings
+		opSharedSettings,
 	}
 }

@@ -17,6 +17,8 @@ type ClusterTotals struct {
 	Load
 	Omitted []MissingNode `json:"omitted,omitempty" doc:"The nodes whose figures are unknown or stale, and are not in the totals."`
 	Error   string        `json:"error,omitempty" doc:"Why this node's knowledge of the other nodes may be out of date."`
+
+	Comparison *Comparison `json:"comparison,omitempty" doc:"The settings on which the nodes differ."`
 }
 
 // Summary counts the nodes, as in "3 nodes, 1 with problems".
@@ -51,6 +53,7 @@ func (c *Cluster) Overview() (Overview, []Node) {
 	others, current := c.refreshRoster()
 	now, channelErr := time.Now(), c.channelErr()
 	nodes := []Node{{Name: o.Node, ID: c.self().ID, NodeName: o.Node, Self: true, State: NodeRunning, NodeReport: c.report(&o)}}
+	nodes[0].Comparison = c.Comparison()
 	if nodes[0].isImpaired() {
 		nodes[0].State = NodeImpaired
 	}
@@ -101,6 +104,7 @@ func (e *rosterEntry) describe(channelErr error, now time.Time) Node {
 func TotalsOf(nodes []Node) *ClusterTotals {
 	t := &ClusterTotals{}
 	for i := range nodes {
+		t.Comparison = cmp.Or(t.Comparison, nodes[i].Comparison)
 		switch n := &nodes[i]; {
 		case n.State == NodeDead:
 			t.Dead++

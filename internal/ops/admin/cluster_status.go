@@ -27,6 +27,7 @@ type NodeReport struct {
 	Problems        []Problem  `json:"problems,omitempty" doc:"The node's problems, which may be shortened. They have no response and no link."`
 	ProblemsOmitted int        `json:"problemsOmitted,omitempty" doc:"The number of further problems, which the node's own GET /overview lists."`
 	Load            *Load      `json:"load,omitempty" doc:"The node's counts and rates."`
+	SettingsDigest  string     `json:"settingsDigest,omitempty" doc:"A digest of the node's settings and permissions that must agree. Nodes with different digests still agree if one of them only has further keys."`
 }
 
 // Load holds the figures that each node counts for itself.
@@ -72,6 +73,7 @@ func (c *Cluster) report(o *Overview) NodeReport {
 		Clients: o.Clients, Subscriptions: o.Subscriptions, Behind: o.Behind, Lag: o.Lag, Unacknowledged: o.Unacknowledged, Rates: o.Rates,
 	}}
 	r.Console, r.ConsoleLocal = c.local.opts.Console, c.local.opts.ConsoleLocal
+	r.SettingsDigest = c.local.sharedSettings().Digest
 	if !c.stopping.Load() { // a node that stops refuses clients, which is not a problem
 		r.Health, r.Problems = o.Health, summarizeProblems(o.Problems)
 		r.ProblemsOmitted = len(o.Problems) - len(r.Problems)
@@ -155,6 +157,7 @@ func parseStatus(encoded []byte) (s status, ok bool) {
 	}
 
 	s.Name, s.Version = cloneTruncated(s.Name), cloneTruncated(s.Version)
+	s.SettingsDigest = cloneTruncated(s.SettingsDigest)
 	if len(s.Console) > maxText || !consoleURL.MatchString(s.Console) {
 		s.Console = ""
 	}

@@ -32,6 +32,7 @@ type member struct {
 	console string // the URL of its console, if it is known
 	// unreachable is the reason why asking it is futile, such as "it is too old to answer".
 	unreachable string
+	settings    string // the digest of its SharedSettings, if it has announced one
 }
 
 // NodeCoverage says which nodes of a cluster a result describes.

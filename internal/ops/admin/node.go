@@ -21,6 +21,8 @@ type Node struct {
 	Announced *time.Time `json:"announced,omitempty" doc:"When this node received the other node's last announcement."`
 	Stale     bool       `json:"stale,omitempty" doc:"The load and the problems are no longer current, and are not in the totals."`
 	NodeReport
+
+	Comparison *Comparison `json:"comparison,omitempty" doc:"The settings on which the nodes differ. Present only for the node that answered, and only in a cluster."`
 }
 
 // Ref identifies a node of a cluster.

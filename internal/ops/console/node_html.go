@@ -49,6 +49,7 @@ func (p *settingsPage) render(bool) content {
 		el("h1", "Settings"),
 		remedy("p.faint", "The settings that are in effect on this node. Secrets are masked. "+
 			"See docs/reference/configuration.md for what each key does."),
+		differencesSection(p.Comparison),
 		el("section", el("h2", "Configured"),
 			either(len(p.Set) > 0, settingsTable(p.Set), empty("All settings have their default values."))),
 		el("section", el("h2", "Defaults"), settingsTable(p.Default)),

@@ -35,6 +35,7 @@ func (p *nodesPage) render(bool) content {
 			figure("Unacknowledged", count(t.Unacknowledged), "outgoing QoS 1 and 2"),
 			figure("Catching up", count(t.Behind), "at most ", count(t.Lag), " log records behind")),
 		el("section", table("table.list", columns, each(p.Nodes, nodeRow))),
+		differencesSection(t.Comparison),
 		each(p.Nodes, nodeProblems),
 		remedy("p.foot", "The other nodes announce their figures every 5 s. See docs/operate/nodes.md for the states."),
 	))}

@@ -87,10 +87,13 @@ func (c *Console) storage(*http.Request) (page, error) {
 }
 
 // settingsPage separates the settings that were set explicitly from the defaults.
-type settingsPage struct{ Set, Default []admin.Setting }
+type settingsPage struct {
+	Set, Default []admin.Setting
+	Comparison   *admin.Comparison
+}
 
 func (c *Console) settings(*http.Request) (page, error) {
-	p := &settingsPage{}
+	p := &settingsPage{Comparison: c.Admin.Cluster().Comparison()}
 	for _, s := range c.Admin.Settings() {
 		if strings.HasPrefix(s.Source, "default") && !s.RestartRequired {
 			p.Default = append(p.Default, s)

@@ -44,6 +44,7 @@ func (e *Env) printCluster(nodes []admin.Node, withOwnProblems bool) error {
 	d.addf("Total", "%s with %s; messages in %s/s, out %s/s", termtext.Plural(totals.Clients, "client"),
 		termtext.Plural(totals.Subscriptions, "subscription"), perSecond(totals.Rates.Received), perSecond(totals.Rates.Sent))
 	d.add("Not counted", totals.OmittedLabels())
+	d.addDifferences(totals.Comparison)
 
 	var t table
 	t.add("NODE", "SELF", "STATE", "HEALTH", "CLIENTS", "IN/s", "OUT/s", "VERSION", "UPTIME", "LAST-SEEN", "CONSOLE")

@@ -17,7 +17,9 @@ import (
 func TestStatusOfACluster(t *testing.T) {
 	responses := map[string]string{
 		"overview": `{"health":"well","cluster":{}}`,
-		"nodes": `[{"id":"1","nodeName":"a","self":true,"state":"running","health":"well","load":{"clients":2}},
+		"nodes": `[{"id":"1","nodeName":"a","self":true,"state":"running","health":"well","load":{"clients":2},
+				"comparison":{"omitted":2,"differences":[{"key":"tagRules","values":[
+					{"value":"","nodes":[{"nodeId":"1","nodeName":"a"}]},{"value":"\u001b[2J","nodes":[{"nodeId":"2"}]}]}]}},
 			{"id":"2","nodeName":"\u001b[2J","state":"running","health":"ill","load":{"clients":3},
 				"problems":[{"name":"CertificateExpired","text":"\u001b[2J"}],"problemsOmitted":4},
 			{"id":"3","state":"old"},
@@ -36,7 +38,7 @@ func TestStatusOfACluster(t *testing.T) {
 	words := strings.Join(strings.Fields(out), " ")
 	for _, want := range []string{
 		"3 nodes, 1 with problems, and 1 dead", "Total 5 clients", "Not counted 3", "3 no too old to answer", "d (4) no dead - -",
-		"(2): CertificateExpired", "4 more",
+		"(2): CertificateExpired", "4 more", "Setting differs tagRules", "not set on a (1)", "omits 2 further differences",
 	} {
 		if !strings.Contains(words, want) || strings.Contains(out, "\x1b") {
 			t.Errorf("want %q and no escape character in %q", want, out)

@@ -1,0 +1,93 @@
+package admin_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/agreement"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers/peerstest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// startComparing starts a node on which twelve keys have the given value.
+func startComparing(t *testing.T, channel store.Channel, id uint64, value string) *admintest.Node {
+	values := map[string]string{}
+	for _, key := range "abcdefghijkl" {
+		values[string(key)] = value
+	}
+	shared := admin.SharedSettings{Settings: agreement.NewSettings(values), DrainTime: time.Minute}
+	return admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+		o.Channel, o.PeerID = channel, func() uint64 { return id }
+		o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
+		o.SharedSettings = func() admin.SharedSettings { return shared }
+	}})
+}
+
+func TestSettingsAreFetchedOncePerDigest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peerstest.Network
+		for i, step := range []struct {
+			value   string
+			answers int
+		}{{"old", 0}, {"old", 0}, {"new", 3}, {"new", 4}} {
+			startComparing(t, &network, uint64(i+1), step.value)
+			time.Sleep(20 * time.Second)
+
+			answers := 0
+			for _, frame := range network.Frames() {
+				answers += strings.Count(peerstest.Text(frame), `"values"`)
+			}
+			if answers != step.answers {
+				t.Fatalf("%d nodes have sent their values %d times, want %d", i+1, answers, step.answers)
+			}
+		}
+	})
+}
+
+// recoveringChannel passes announcements, but its error prevents requests until a given time.
+type recoveringChannel struct {
+	store.Channel
+	at time.Time
+}
+
+func (c recoveringChannel) Err() error {
+	if time.Now().Before(c.at) {
+		return errors.New("unavailable")
+	}
+	return nil
+}
+
+func TestSettingsAreFetchedAfterFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peerstest.Network
+		a := startComparing(t, recoveringChannel{&network, time.Now().Add(11 * time.Second)}, 1, "old")
+		startComparing(t, &network, 2, "new")
+
+		for _, want := range []struct {
+			after                          time.Duration
+			missing, differences, problems int
+		}{
+			{10 * time.Second, 1, 0, 0},
+			{10 * time.Second, 0, 12, 0},
+			{5 * time.Minute, 0, 12, 0},
+			{time.Minute, 0, 12, 6}, // drainTime has passed too
+		} {
+			time.Sleep(want.after)
+			got, problems := a.Admin().Cluster().Comparison(), 0
+			for _, p := range a.Admin().Overview().Problems {
+				if p.Is(health.SettingsDiffer) {
+					problems++
+				}
+			}
+			if len(got.Coverage.Missing) != want.missing || len(got.Differences) != want.differences || problems != want.problems {
+				t.Fatalf("%d differences, %d problems and the note %q, want %+v", len(got.Differences), problems, got.Note(), want)
+			}
+		}
+	})
+}
