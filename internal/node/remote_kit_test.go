@@ -104,6 +104,9 @@ func (n *operatedNode) run(line string) string {
 		Clients  ctl.Clients  `cmd:""`
 		Sessions ctl.Sessions `cmd:""`
 		Explain  ctl.Explain  `cmd:""`
+		Top      ctl.Top      `cmd:""`
+		Groups   ctl.Groups   `cmd:""`
+		Bridges  ctl.Bridges  `cmd:""`
 		Bans     ctl.Bans     `cmd:""`
 	}
 	parsed, parseErr := kong.Must(&model).Parse(strings.Fields(line))

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// Bridge describes an outgoing bridge as this node sees it. Its counters start with the process.
+// Bridge describes an outgoing bridge as one node sees it. Its counters start with the process.
 type Bridge struct {
 	Name     string    `json:"name" doc:"The NAME in the bridge.NAME keys, or webhook/NAME for a webhook."`
 	Webhook  bool      `json:"webhook,omitempty" doc:"The remote end is an HTTP server; see docs/guides/webhooks.md."`
@@ -17,7 +17,7 @@ type Bridge struct {
 	Since    time.Time `json:"since" doc:"When the state last changed."`
 	Error    string    `json:"error,omitempty" doc:"Why the bridge is disconnected or stopped."`
 	Response string    `json:"response,omitempty" doc:"The beginning of the error response from a webhook's server. It may quote a payload, so only operators get it, in the API and in the console."`
-	Address  string    `json:"address" doc:"The address of the current or last connection."`
+	Address  string    `json:"address" doc:"The address of the current or last connection. Another node leaves out the path of a URL, which may be a secret."`
 	ClientID string    `json:"clientId" doc:"The client ID on the remote broker."`
 	Session  string    `json:"session" doc:"The client ID of the local session, which holds the backlog."`
 	Topics   []string  `json:"topics" doc:"The topic rules."`
@@ -31,6 +31,10 @@ type Bridge struct {
 	Rate           int               `json:"rate,omitempty" doc:"The outgoing messages per second to which the bridge limits itself."`
 	SetAside       int               `json:"setAside" doc:"Messages that keep failing. They are kept and retried slowly."`
 	OldestSetAside []SetAsideMessage `json:"oldestSetAside,omitempty" doc:"Up to 20 of those messages."`
+
+	NodeID           string `json:"nodeId,omitempty" doc:"In a cluster, the ID of the node that this entry describes or, with the state standby, of the node that runs the bridge."`
+	NodeName         string `json:"nodeName,omitempty" doc:"The name of that node, if it is known."`
+	ResponseWithheld bool   `json:"responseWithheld,omitempty" doc:"There is a response, but only that node's own API and console show it."`
 }
 
 // SetAsideMessage describes a message that a bridge has set aside.
@@ -49,8 +53,12 @@ type BridgeDiscard struct {
 // DiscardSetAside discards the messages that a bridge has set aside. filter may be empty.
 func (a *Admin) DiscardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
 	done, err := a.discardSetAside(ctx, name, filter)
-	a.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, name, filter), err)
+	a.auditDiscard(ctx, name, filter, done, err)
 	return done, err
+}
+
+func (a *Admin) auditDiscard(ctx context.Context, name, filter string, done BridgeDiscard, err error) {
+	a.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, name, filter), err)
 }
 
 func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
@@ -67,7 +75,9 @@ func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (Bridg
 	}
 	count, running := a.opts.DiscardSetAside(ctx, name, filter)
 	if !running {
-		return BridgeDiscard{}, &Error{Kind: Conflict, Title: "this node is not running the bridge", Hint: "ask the node that runs it"}
+		return BridgeDiscard{}, &Error{
+			Kind: Conflict, Title: "this node is not running the bridge", Hint: "try again when rocketmqtt bridges shows it running",
+		}
 	}
 	return BridgeDiscard{count}, nil
 }

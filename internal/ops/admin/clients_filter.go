@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,9 +19,9 @@ type ClientFilter struct {
 	Search       string `query:"search" doc:"A client ID prefix, or *text* to search for a substring."`
 	State        string `query:"state" enum:"connected,online,elsewhere,offline,away,persistent" doc:"connected: to any node. online: to this node. elsewhere: to another node. offline or away: not connected, with a persistent session. persistent: any client with a persistent session."`
 	User         string `query:"user" doc:"The name of the authenticated user."`
-	Address      string `query:"address" doc:"An IP address, or a network such as 10.0.0.0/8. Only clients of this node can match."`
-	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key. Only clients of this node can match."`
-	Node         string `query:"node" doc:"The node that the client is connected to, as GET /nodes names it."`
+	Address      string `query:"address" doc:"An IP address, or a network such as 10.0.0.0/8."`
+	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
+	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter."`
 	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
 }
 
@@ -31,6 +32,7 @@ type clientMatcher struct {
 	prefix, substring string
 	states            []ClientState // the states that can match
 	network           netip.Prefix
+	others            []member // the other nodes whose clients can match
 }
 
 func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) {
@@ -52,12 +54,37 @@ func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) 
 	if f.Subscription != "" && !topic.ValidFilter(f.Subscription) {
 		return nil, errInvalidClientQuery("subscription", f.Subscription, "use a topic, or a filter such as fleet/+/temp or fleet/#")
 	}
-	// Ruling out states here saves scans of the store.
-	onlyHere := f.Address != "" || f.Listener != "" || f.Node == m.self
-	m.states = slices.DeleteFunc(m.states, func(s ClientState) bool {
-		return (onlyHere && s != Online) || (s == Elsewhere && a.opts.Peers == nil) || (f.Node != "" && f.Node != m.self && s != Elsewhere)
-	})
-	return m, nil
+	return m, m.selectNodes(&a.cluster)
+}
+
+// selectNodes resolves Node. It also rules out states, which saves scans of the store and requests
+// to other nodes.
+func (m *clientMatcher) selectNodes(c *Cluster) error {
+	if m.Node == AllNodes {
+		m.Node = ""
+	}
+	nodes, err := choose(c.members(), cmp.Or(m.Node, AllNodes))
+	if err != nil && !c.IsStandalone() {
+		return err
+	}
+
+	others := slices.DeleteFunc(slices.Clone(nodes), func(n member) bool { return n.self })
+	possible := map[ClientState]bool{
+		Online:    len(others) < len(nodes),
+		Elsewhere: len(others) > 0 || (m.Node == "" && !c.IsStandalone()),
+		Offline:   m.Node == "",
+	}
+	m.states = slices.DeleteFunc(m.states, func(s ClientState) bool { return !possible[s] })
+	if m.allows(Elsewhere) {
+		m.others = others
+	}
+	return nil
+}
+
+// storeDecides reports whether the store knows enough to match a client. It has neither addresses
+// nor listeners, and has the subscriptions only of persistent sessions.
+func (m *clientMatcher) storeDecides(isPersistent bool) bool {
+	return m.Address == "" && m.Listener == "" && (m.Subscription == "" || isPersistent)
 }
 
 func errInvalidClientQuery(parameter, value, hint string) error {
@@ -95,7 +122,8 @@ func (m *clientMatcher) matchesStored(e *ClientEntry, k *store.ClientInfo) bool 
 	if !k.Persistent && (e.State == Offline || m.State == "persistent") {
 		return false
 	}
-	return m.allows(e.State) && allowsValue(m.User, e.User) && allowsValue(m.Node, e.Node) &&
+	return m.allows(e.State) && allowsValue(m.User, e.User) && m.storeDecides(k.Persistent) &&
+		(m.Node == "" || slices.ContainsFunc(m.others, func(n member) bool { return n.id == k.Node })) &&
 		(m.Subscription == "" || slices.ContainsFunc(k.Filters, func(f string) bool { return m.matchesFilter(e.ID, f) }))
 }
 
@@ -107,20 +135,4 @@ func (m *clientMatcher) matchesFilter(client, filter string) bool {
 	}
 	inner := unshared(filter)
 	return filter == m.Subscription || inner == m.Subscription || (!topic.HasWildcard(m.Subscription) && topic.Match(inner, m.Subscription))
-}
-
-// clientNotes says which clients a query could not examine.
-func (a *Admin) clientNotes(q *ClientQuery) (notes []string) {
-	if a.opts.Peers == nil {
-		return nil
-	}
-	if q.Address != "" || q.Listener != "" {
-		notes = append(notes, "A node knows the address and listener of its own clients only, so other nodes' clients are not listed.")
-	} else if q.Subscription != "" {
-		notes = append(notes, "For clients on other nodes, only the subscriptions of persistent sessions are known.")
-	}
-	if q.Sort != "" && q.Sort != SortByID && q.Sort != ByBacklog {
-		notes = append(notes, "Only the clients of this node can be ranked. The others follow in the order of their IDs.")
-	}
-	return notes
 }

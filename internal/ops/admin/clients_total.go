@@ -31,6 +31,10 @@ type clientListings struct {
 	recent map[ClientFilter]clientCount // the results of recent expensive counts
 	// backlogs is the last ranking by backlog, which later pages use too. It may be nil.
 	backlogs *backlogRanking
+
+	// searchMu allows one search for other nodes at a time. It is separate from mu so that they do
+	// not wait for a scan of the store.
+	searchMu sync.Mutex
 }
 
 type clientCount struct {

@@ -8,6 +8,7 @@ func remoteOperations() []remoteOperation {
 		opLocateClient, opShowClient, opDisconnect, opEndSession, opEvidence, opExplain,
 
 		// Lists
+		opConnections, opTop, opGroups, opBridges, opDiscardSetAside,
 
 		// Events, traces and the node itself
 		opEvents,

@@ -8,47 +8,145 @@ import (
 // Group is a shared subscription group.
 type Group struct {
 	Name    string   `json:"name" doc:"$share/name/filter"`
-	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to this node or have a persistent session. Those with the most unacknowledged messages are always included."`
-	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on other nodes."`
-	Pending int      `json:"pending" doc:"Messages that members on this node have not acknowledged yet."`
-	Lag     int64    `json:"lag" doc:"How far this node's part of the group is behind the end of the log, in records."`
-	Ordered bool     `json:"ordered,omitempty" doc:"The group is ordered. A cluster node knows this only while it has members."`
+	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to a covered node or have a persistent session. Those with the most unacknowledged messages are always included."`
+	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on the nodes that are not covered."`
+	Pending int      `json:"pending" doc:"Messages that members on the covered nodes have not acknowledged yet."`
+	Lag     int64    `json:"lag" doc:"How far the group is behind the end of the log, in records, on the covered node that is furthest behind."`
+	Ordered bool     `json:"ordered,omitempty" doc:"The group is ordered. In a cluster, this is known only while a covered node has members."`
 
-	Unacknowledged map[string]int `json:"unacknowledged,omitempty" doc:"The unacknowledged messages of each listed member that is connected to this node, by client ID."`
+	Unacknowledged map[string]int `json:"unacknowledged,omitempty" doc:"The unacknowledged messages of each listed member that is connected to a covered node, by client ID."`
+	Nodes          []GroupNode    `json:"nodes,omitempty" doc:"In a cluster, the covered nodes that have members."`
+}
+
+// GroupNode is one node's part of a Group.
+type GroupNode struct {
+	NodeRef
+	Members []string `json:"members" doc:"The listed members that are connected to the node."`
+	Count   int      `json:"count" doc:"The number of all members that are connected to the node."`
+	Pending int      `json:"pending" doc:"Messages that they have not acknowledged yet."`
+	Lag     int64    `json:"lag" doc:"How far the node's part of the group is behind the end of the log, in records."`
 }
 
 const maxMembers = 100
 
-// Groups returns up to MaxPageSize shared subscription groups, sorted by name.
+// Groups returns up to MaxPageSize shared subscription groups, sorted by name. It covers the store
+// and this node.
 func (a *Admin) Groups() ([]Group, error) {
+	stored, err := a.storedMembers()
+	if err != nil {
+		return nil, err
+	}
+	return mergeGroups(stored, []answer[groupParts]{{value: a.groupParts(stored)}}), nil
+}
+
+// storedMembers returns the sorted IDs of the members with a persistent session, by group.
+func (a *Admin) storedMembers() (map[string][]string, error) {
 	stored, err := a.opts.Store.Groups()
 	if err != nil {
 		return nil, storeError(err)
 	}
-	byName := map[string]*Group{}
+	members := make(map[string][]string, len(stored))
 	for i := range stored {
-		byName[stored[i].Filter] = &Group{Name: stored[i].Filter, Members: stored[i].Members}
+		members[stored[i].Filter] = slices.Sorted(slices.Values(stored[i].Members))
 	}
-	for _, here := range a.opts.Sessions.GroupStates() {
-		g := byName[here.Name]
-		if g == nil {
-			g = &Group{Name: here.Name}
-			byName[here.Name] = g
+	return members, nil
+}
+
+// groupParts is what only one node knows about the groups.
+type groupParts struct {
+	Parts      []groupPart `json:"parts"`
+	MaxMembers int         `json:"maxMembers"` // the limit on the members that each part lists
+}
+
+type groupPart struct {
+	Name     string        `json:"name"`
+	Members  []groupMember `json:"members"` // beginning with the most unacknowledged messages
+	Count    int           `json:"count"`
+	Unstored int           `json:"unstored"` // the members that are neither listed nor in the store
+	Pending  int           `json:"pending"`
+	Lag      int64         `json:"lag"`
+	Ordered  bool          `json:"ordered"`
+}
+
+type groupMember struct {
+	ID             string `json:"id"`
+	Unacknowledged int    `json:"unacknowledged,omitempty"`
+}
+
+func (a *Admin) groupParts(stored map[string][]string) (all groupParts) {
+	for _, s := range a.opts.Sessions.GroupStates() {
+		part := groupPart{Name: s.Name, Count: len(s.Unacknowledged), Pending: s.Pending, Lag: s.Lag, Ordered: s.Ordered}
+		g := Group{Members: s.Members, Unacknowledged: s.Unacknowledged}
+		for _, id := range slices.Compact(g.MembersByLoad()) {
+			part.Members = append(part.Members, groupMember{id, s.Unacknowledged[id]})
 		}
-		g.Members = append(g.Members, here.Members...)
-		g.Pending, g.Lag, g.Ordered = here.Pending, here.Lag, here.Ordered
-		g.Unacknowledged = make(map[string]int, len(here.Members))
-		for _, id := range here.Members {
-			g.Unacknowledged[id] = here.Unacknowledged[id]
+		all.Parts = append(all.Parts, part)
+	}
+
+	slices.SortFunc(all.Parts, func(a, b groupPart) int { return cmp.Compare(a.Name, b.Name) })
+	all.Parts = all.Parts[:min(len(all.Parts), MaxPageSize)]
+	all.limitMembers(maxMembers, stored)
+	return all
+}
+
+func (all *groupParts) limitMembers(limit int, stored map[string][]string) {
+	all.MaxMembers = limit
+	for i := range all.Parts {
+		p := &all.Parts[i]
+		kept := min(len(p.Members), limit)
+		for _, m := range p.Members[kept:] {
+			if _, isStored := slices.BinarySearch(stored[p.Name], m.ID); !isStored {
+				p.Unstored++
+			}
+		}
+		p.Members = p.Members[:kept]
+	}
+}
+
+func mergeGroups(stored map[string][]string, answers []answer[groupParts]) []Group {
+	byName := map[string]*Group{}
+	for name, members := range stored {
+		byName[name] = &Group{Name: name, Members: slices.Clone(members)}
+	}
+
+	limit := maxMembers
+	for _, a := range answers {
+		// A member that its node has left out would look offline.
+		limit = min(limit, max(a.value.MaxMembers, 0))
+		for _, part := range a.value.Parts {
+			if byName[part.Name] == nil {
+				byName[part.Name] = &Group{Name: part.Name}
+			}
+			byName[part.Name].addPart(a.node.NodeRef, &part)
 		}
 	}
+
 	all := make([]Group, 0, len(byName))
 	for _, g := range byName {
-		g.limitMembers()
+		g.limitMembers(limit)
 		all = append(all, *g)
 	}
 	slices.SortFunc(all, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
-	return all[:min(len(all), MaxPageSize)], nil
+	return all[:min(len(all), MaxPageSize)]
+}
+
+func (g *Group) addPart(node NodeRef, part *groupPart) {
+	g.Count += part.Unstored
+	g.Pending += part.Pending
+	g.Lag, g.Ordered = max(g.Lag, part.Lag), g.Ordered || part.Ordered
+	if g.Unacknowledged == nil {
+		g.Unacknowledged = map[string]int{}
+	}
+
+	ids := []string{}
+	for _, m := range part.Members {
+		ids = append(ids, m.ID)
+		g.Unacknowledged[m.ID] += m.Unacknowledged
+	}
+	g.Members = append(g.Members, ids...)
+	if node.ID != "" {
+		g.Nodes = append(g.Nodes, GroupNode{NodeRef: node, Members: ids, Count: part.Count, Pending: part.Pending, Lag: part.Lag})
+	}
 }
 
 // MembersByLoad returns Members, beginning with those that have the most unacknowledged messages.
@@ -63,11 +161,19 @@ func (g *Group) MembersByLoad() []string {
 }
 
 // limitMembers removes duplicates, and keeps the members that are most likely to hold the group up.
-func (g *Group) limitMembers() {
+func (g *Group) limitMembers(limit int) {
 	all := slices.Compact(g.MembersByLoad())
-	g.Count, g.Members = len(all), append([]string{}, all[:min(len(all), maxMembers)]...)
+	g.Count += len(all)
+	g.Members = append([]string{}, all[:min(len(all), limit)]...)
 	slices.Sort(g.Members)
+
 	for _, id := range all[len(g.Members):] {
 		delete(g.Unacknowledged, id)
+	}
+	for i, n := range g.Nodes {
+		g.Nodes[i].Members = slices.DeleteFunc(n.Members, func(id string) bool {
+			_, isListed := g.Unacknowledged[id]
+			return !isListed
+		})
 	}
 }

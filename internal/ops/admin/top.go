@@ -18,6 +18,8 @@ type Busy struct {
 	Unacknowledged int     `json:"unacknowledged" doc:"QoS 1 and 2 messages that the client has not acknowledged yet."`
 	Window         int     `json:"window" doc:"The maximum number of unacknowledged messages."`
 	Full           bool    `json:"full" doc:"The client is reading too slowly, so its QoS 0 messages are dropped and its other messages wait."`
+	NodeID         string  `json:"nodeId,omitempty" doc:"In a cluster, the ID of the node that the client is connected to."`
+	NodeName       string  `json:"nodeName,omitempty" doc:"In a cluster, the name of that node."`
 }
 
 // The sort keys that Top accepts.
@@ -48,7 +50,9 @@ type counts struct{ received, sent int64 }
 //
 // Rates cover the time since the previous scan, which is at least a second. If there was no recent
 // scan, they are averages over the whole connection.
-func (a *Admin) Top(by string, limit int) []Busy {
+func (a *Admin) Top(by string, limit int) []Busy { return busiest(a.scanClients(), by, limit) }
+
+func busiest(all []Busy, by string, limit int) []Busy {
 	value := func(b *Busy) float64 { return float64(b.Lag) }
 	switch by {
 	case ByReceived:
@@ -60,7 +64,7 @@ func (a *Admin) Top(by string, limit int) []Busy {
 	}
 	limit = min(max(limit, 0), MaxPageSize)
 	first := make([]Busy, 0, limit+1)
-	for _, b := range a.scanClients() {
+	for _, b := range all {
 		v := value(&b)
 		if v <= 0 || (len(first) == limit && (limit == 0 || v <= value(&first[limit-1]))) {
 			continue

@@ -34,12 +34,16 @@ const mayHaveActed = storeDown + " Or the client's node did not answer, and may 
 // clientRoutes registers the routes that inspect and manage clients.
 func (api *API) clientRoutes() {
 	route(api, operation{
-		scope: shared,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/clients",
 		summary: "List the connected clients and the stored sessions of all nodes",
 		errors:  causes{invalid: "A filter or the page cursor is invalid.", unavailable: storeDown},
-	}, func(_ context.Context, in *admin.ClientQuery) (*admin.ClientPage, error) {
-		return api.admin.Clients(in)
+	}, func(ctx context.Context, in *admin.ClientQuery) (*admin.ClientPage, error) {
+		page, err := api.admin.Cluster().Clients(ctx, in)
+		if err == nil {
+			setCoverage(ctx, page.Coverage)
+		}
+		return page, err
 	})
 	route(api, operation{
 		scope: shared,
@@ -66,15 +70,18 @@ func (api *API) clientRoutes() {
 		return found, err
 	})
 	type top struct {
+		NodeQuery
 		By    string `query:"by" enum:"lag,received,sent,unacknowledged" default:"lag" doc:"The value to rank by."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of clients."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/clients/top",
-		summary: "List this node's busiest clients, or those with the most lag",
-	}, func(_ context.Context, in *top) ([]admin.Busy, error) {
-		return api.admin.Top(in.By, in.Limit), nil
+		summary: "List the busiest clients, or the clients with the most lag",
+	}, func(ctx context.Context, in *top) ([]admin.Busy, error) {
+		all, coverage, err := api.admin.Cluster().Top(ctx, in.Node, in.By, in.Limit)
+		setCoverage(ctx, coverage)
+		return all, err
 	})
 	route(api, operation{
 		scope: shared,

@@ -54,12 +54,14 @@ func (api *API) nodeRoutes() {
 		return api.admin.Settings(), nil
 	})
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/groups",
 		summary: "List the shared subscription groups",
 		errors:  causes{unavailable: storeDown},
-	}, func(context.Context, *nothing) ([]admin.Group, error) {
-		return api.admin.Groups()
+	}, func(ctx context.Context, in *NodeQuery) ([]admin.Group, error) {
+		all, coverage, err := api.admin.Cluster().Groups(ctx, in.Node)
+		setCoverage(ctx, coverage)
+		return all, err
 	})
 	type span struct {
 		Span string `query:"span" enum:"hour,day" default:"hour" doc:"The last hour at 10 s resolution, or the last day at one-minute resolution."`

@@ -113,8 +113,11 @@ func (c *Client) SetDialer(dial func(ctx context.Context, network, address strin
 // Get sends a GET request and decodes the JSON response into out.
 func (c *Client) Get(ctx context.Context, path string, query url.Values, out any) error {
 	err := c.call(ctx, c.Timeout, http.MethodGet, path, query, http.NoBody, out)
-	if query.Get("node") == allNodes && lacksNodeParameter(err) {
+	if query.Get("node") == allNodes && lacksParameter(err, "node") {
 		return c.getFromOldNode(ctx, path, query, out)
+	}
+	if query.Has("brief") && lacksParameter(err, "brief") { // Its lists are always brief.
+		return c.Get(ctx, path, without(query, "brief"), out)
 	}
 	return err
 }

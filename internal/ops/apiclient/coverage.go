@@ -52,18 +52,21 @@ func (c *Client) noteCoverage(header http.Header) {
 	}
 }
 
-// lacksNodeParameter reports whether err comes from a node of version 0.5 or older, which answers
-// only for itself.
-func lacksNodeParameter(err error) bool {
+// lacksParameter reports whether err comes from a node that is too old to know a parameter.
+func lacksParameter(err error, name string) bool {
 	p, ok := errors.AsType[*Problem](err)
-	return ok && slices.Contains(p.Errors, "unknown query parameter (query.node)")
+	return ok && slices.Contains(p.Errors, "unknown query parameter (query."+name+")")
+}
+
+func without(query url.Values, name string) url.Values {
+	query = maps.Clone(query)
+	query.Del(name)
+	return query
 }
 
 // getFromOldNode repeats a request for all nodes as a request for one.
 func (c *Client) getFromOldNode(ctx context.Context, path string, query url.Values, out any) error {
-	query = maps.Clone(query)
-	query.Del("node")
-	if err := c.Get(ctx, path, query, out); err != nil {
+	if err := c.Get(ctx, path, without(query, "node"), out); err != nil {
 		return err
 	}
 

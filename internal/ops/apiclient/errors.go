@@ -45,7 +45,7 @@ func (p *Problem) remedy() string {
 	case http.StatusUnauthorized:
 		return "put the user name into the URL, as in --console https://alice@mqtt-1, and the password into " + PasswordVariable
 	case http.StatusUnprocessableEntity:
-		if lacksNodeParameter(p) {
+		if lacksParameter(p, "node") {
 			return "this node is too old to ask the others; select a node with --console instead of --node"
 		}
 		return "see --help for the values that this command takes; a node of an older version may lack one of the filters"

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -23,15 +24,18 @@ func (c *Console) bans(r *http.Request) (page, error) {
 
 // banPage asks before a ban, and says how many clients each choice would disconnect.
 type banPage struct {
-	Choices []banChoice
-	Back    string
+	Choices  []banChoice
+	Back     string
+	Coverage *admin.NodeCoverage // of a count that is incomplete, or nil
 }
 
 type banChoice struct {
 	Kind, Value string
-	Connected   int  // the matching clients that are connected
-	HereOnly    bool // Connected omits the clients of other nodes
+	Connected   int // the matching clients that are connected to any node
+	Coverage    *admin.NodeCoverage
 }
+
+func (b banChoice) isMinimum() bool { return b.Coverage != nil && !b.Coverage.Complete }
 
 // Key returns the form value of the choice. It is escaped for the reason given at ask.
 func (b banChoice) Key() string { return b.Kind + ":" + url.QueryEscape(b.Value) }
@@ -43,8 +47,11 @@ func (c *Console) confirmBan(r *http.Request) (page, error) {
 		p.Choices, p.Back = c.banChoices(r, id), clientPath(id)
 	}
 	for i := range p.Choices {
-		if err := c.countBanned(&p.Choices[i]); err != nil {
+		if err := c.countBanned(r.Context(), &p.Choices[i]); err != nil {
 			return nil, err
+		}
+		if p.Choices[i].isMinimum() {
+			p.Coverage = p.Choices[i].Coverage
 		}
 	}
 	return p, nil
@@ -73,25 +80,18 @@ func (c *Console) banChoices(r *http.Request, id string) []banChoice {
 	return all
 }
 
-func (c *Console) countBanned(b *banChoice) error {
-	q := &admin.ClientQuery{ClientFilter: admin.ClientFilter{State: "online"}}
-	b.HereOnly = len(c.Admin.Nodes()) > 1
+func (c *Console) countBanned(ctx context.Context, b *banChoice) (err error) {
 	switch {
 	case b.Value != "" && b.Kind == "client":
-		if one, err := c.Admin.Client(b.Value); err == nil && one.State == admin.Online {
+		if one, err := c.Admin.Client(b.Value); err == nil && one.State != admin.Offline {
 			b.Connected = 1
 		}
-		return nil
 	case b.Value != "" && b.Kind == "user":
-		q.User = b.Value
+		b.Connected, b.Coverage, err = c.Admin.Cluster().CountConnections(ctx, b.Value, "")
 	case b.Value != "" && b.Kind == "address":
-		q.Address = b.Value
+		b.Connected, b.Coverage, err = c.Admin.Cluster().CountConnections(ctx, "", b.Value)
 	default:
 		return &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "enter a client ID, a user or an address"}
-	}
-	found, err := c.Admin.Clients(q)
-	if err == nil {
-		b.Connected = found.Total
 	}
 	return err
 }

@@ -46,8 +46,9 @@ func (p *banPage) render(isOperator bool) content {
 			return el("label",
 				el("input", attr("type", "radio"), attr("name", "key"), attr("value", c.Key()), when(c == &p.Choices[0], attr("checked"))),
 				el("span", banKind(c.Kind), " ", el("span.name", c.Value), " ",
-					el("small", termtext.Plural(c.Connected, "client"), " connected", when(c.HereOnly, " to this node"))))
+					el("small", when(c.isMinimum(), "at least "), termtext.Plural(c.Connected, "client"), " connected")))
 		})),
+		coverageNotice(p.Coverage),
 		el("div.bar", dropDown("Duration", "seconds", "3600", banDurations),
 			el("label", "Reason, for other operators ",
 				el("input", attr("name", "reason"), attr("maxlength", "256"), attr("autocomplete", "off")))),

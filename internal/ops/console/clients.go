@@ -20,7 +20,7 @@ const backlogRows = 20
 type clientsPage struct {
 	admin.ClientQuery
 	*admin.ClientPage
-	Nodes []admin.Node
+	Nodes nodeChoice
 	// an invalid filter, which is shown below the form so that it can be corrected
 	Fault *admin.Error
 	query url.Values
@@ -29,7 +29,7 @@ type clientsPage struct {
 func (c *Console) clients(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	maps.DeleteFunc(q, func(name string, _ []string) bool { return name == "note" || q.Get(name) == "" })
-	p := &clientsPage{Nodes: c.Admin.Nodes(), query: q, ClientQuery: admin.ClientQuery{
+	p := &clientsPage{Nodes: c.readChoice(r, option{"", "any"}), query: q, ClientQuery: admin.ClientQuery{
 		ClientFilter: admin.ClientFilter{
 			Search: q.Get("search"), State: q.Get("state"), User: q.Get("user"), Address: strings.TrimSpace(q.Get("address")),
 			Listener: q.Get("listener"), Node: q.Get("node"), Subscription: q.Get("subscription"),
@@ -37,8 +37,8 @@ func (c *Console) clients(r *http.Request) (page, error) {
 		Sort: cmp.Or(q.Get("sort"), admin.SortByID), After: q.Get("after"), Limit: pageRows,
 	}}
 	var err error
-	p.ClientPage, err = c.Admin.Clients(&p.ClientQuery)
-	if errors.As(err, &p.Fault) && p.Fault.Kind == admin.Invalid {
+	p.ClientPage, err = c.Admin.Cluster().Clients(r.Context(), &p.ClientQuery)
+	if errors.As(err, &p.Fault) && (p.Fault.Kind == admin.Invalid || p.Fault.Kind == admin.NotFound) {
 		err = nil
 	}
 	return p, err

@@ -21,7 +21,7 @@ var clientOrders = []option{
 }
 
 func (p *clientsPage) filters() node {
-	clustered, half, name := len(p.Nodes) > 1, attr("class", "half"), attr("class", "name")
+	clustered, half, name := len(p.Nodes.options) > 0, attr("class", "half"), attr("class", "name")
 	states, state := []option{{"", "any"}, {"connected", "online"}}, p.State
 	switch {
 	case state == string(admin.Offline):
@@ -33,10 +33,6 @@ func (p *clientsPage) filters() node {
 		states = append(states, option{"online", "online on this node"}, option{"elsewhere", "online on another node"})
 	}
 	states = append(states, option{"offline", "offline"}, option{"persistent", "persistent session"})
-	nodes := []option{{"", "any"}}
-	for _, n := range p.Nodes {
-		nodes = append(nodes, option{n.Name, n.Name + either(n.Self, " (this node)", "")})
-	}
 	return el("form.filters", attr("action", "/clients"),
 		el("div.bar",
 			textField("Client ID", "search", p.Search, "pump-  or  *7*", attr("title", "A prefix, or *text* to match anywhere in the ID")),
@@ -49,7 +45,7 @@ func (p *clientsPage) filters() node {
 				textField("Address or network", "address", p.Address, "10.0.0.0/8", name),
 				textField("Subscribed to", "subscription", p.Subscription, "fleet/7/set", name),
 				textField("Listener", "listener", p.Listener, "tls", name),
-				when(p.Node != "" || clustered, dropDown("Node", "node", p.Node, nodes)))))
+				p.Nodes.field())))
 }
 
 func (p *clientsPage) results() node {
@@ -72,6 +68,7 @@ func (p *clientsPage) results() node {
 		list = empty("No clients are connected, and there are no stored sessions.")
 	}
 	return group(
+		coverageNotice(p.Coverage),
 		el("p.faint.total", when(p.TotalIs == admin.Estimate, "About "), when(p.TotalIs == admin.Minimum, "At least "),
 			termtext.Plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
 			when(p.TotalIs == admin.Estimate, ", counted within the last 15 s"), ".", sentences(p.Notes)),
@@ -98,8 +95,17 @@ func (p *clientsPage) heading(title, order string) node {
 		el("a", href(link), title))
 }
 
+// onlineAt shows the state of a connected client and, in a cluster, its node.
+func onlineAt(n admin.NodeRef, bridge string) node {
+	return group(stateBadge(admin.Online, bridge), when(n.ID != "", " ", el("small", "on ", nodeTag(n.ID, n.Name))))
+}
+
 func clientRow(c *admin.ClientEntry) node {
-	identity := group(el("td.who", clientLink(c.ID)), el("td", stateBadge(c.State, c.Bridge)), cell("User", c.User))
+	state := stateBadge(c.State, c.Bridge)
+	if c.NodeID != "" {
+		state = onlineAt(admin.NodeRef{ID: c.NodeID, Name: c.NodeName}, c.Bridge)
+	}
+	identity := group(el("td.who", clientLink(c.ID)), el("td", state), cell("User", c.User))
 	if conn := c.Connection; conn != nil {
 		return el("tr", identity,
 			el("td.whole", either(hasPort(conn.Address), conn.Address, "in-process"), " ", el("small", conn.Protocol, ", ", conn.Listener)),
@@ -109,7 +115,7 @@ func clientRow(c *admin.ClientEntry) node {
 			numberCell("Lag", either(conn.Behind, el("b.warn", count(conn.Lag)), group("0"))),
 			numberCell("Connected for", when(c.Bridge == "", ago(conn.Since))))
 	}
-	remark := when(c.Node != "", "node ", c.Node)
+	remark := group("no details from its node")
 	if c.State == admin.Offline {
 		remark = group("session ", when(c.Expires != nil, "expires "), timestampOr(c.Expires, "never expires"))
 	}

@@ -12,14 +12,16 @@ type groupsPage struct {
 	Groups      []admin.Group
 	Name        string // if set, only this group is shown, with all its listed members
 	After, Next string
-	Clustered   bool
+	Nodes       nodeChoice
+	Coverage    *admin.NodeCoverage
 	Incomplete  bool // the node may have more groups than it lists
 }
 
 func (c *Console) groups(r *http.Request) (page, error) {
-	all, err := c.Admin.Groups()
+	nodes := c.chooseNodes(r)
+	all, coverage, err := c.Admin.Cluster().Groups(r.Context(), nodes.Selected)
 	q := r.URL.Query()
-	p := &groupsPage{Name: q.Get("name"), After: q.Get("after"), Clustered: len(c.Admin.Nodes()) > 1}
+	p := &groupsPage{Name: q.Get("name"), After: q.Get("after"), Nodes: nodes, Coverage: coverage}
 	p.Incomplete = len(all) == admin.MaxPageSize
 	p.Groups = slices.DeleteFunc(all, func(g admin.Group) bool { return g.Name <= p.After || (p.Name != "" && g.Name != p.Name) })
 	if len(p.Groups) > pageRows {
@@ -28,12 +30,14 @@ func (c *Console) groups(r *http.Request) (page, error) {
 	return p, err
 }
 
+func (p *groupsPage) isPartial() bool { return p.Coverage != nil && !p.Coverage.Complete }
+
 func (p *groupsPage) render(isOperator bool) content {
 	var footer node
 	switch {
 	case len(p.Groups) > 0:
-		footer = el("p.note", "Lag is in log records, including records of other topics.", when(p.Clustered,
-			" The figures omit the unacknowledged messages and the lag of other nodes, and their members without a persistent session."))
+		footer = el("p.note", "Lag is in log records, including records of other topics.", when(p.isPartial(),
+			" For the nodes that are not covered, only the members with a persistent session are counted."))
 	case p.Name != "":
 		footer = empty("The group ", el("span.name", p.Name), " was not found.")
 	case p.After != "":
@@ -43,10 +47,11 @@ func (p *groupsPage) render(isOperator bool) content {
 			"and share its messages; see docs/guides/shared-subscriptions.md.")
 	}
 	return content{title: "Groups", menu: "/groups", body: group(
-		el("h1", "Shared subscription groups"),
-		el("div#live-groups", live(), each(p.Groups, func(g *admin.Group) node { return p.section(g, isOperator) }), footer,
+		el("h1", "Shared subscription groups"), p.Nodes.form("/groups"),
+		el("div#live-groups", live(), coverageNotice(p.Coverage),
+			each(p.Groups, func(g *admin.Group) node { return p.section(g, isOperator) }), footer,
 			when(p.Incomplete, el("p.note", "Only the first ", count(admin.MaxPageSize), " groups are listed.")),
-			pageLinks(p.After, "/groups", p.Next, address("/groups", "after", p.Next), "Next page")),
+			pageLinks(p.After, p.Nodes.address("/groups"), p.Next, p.Nodes.address("/groups", "after", p.Next), "Next page")),
 	)}
 }
 
@@ -60,16 +65,30 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 			when(isOperator, el("div.actions", rewindLink("group", g.Name)))),
 		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Pending), " unacknowledged, ",
 			either(g.Lag > 0, el("b.warn", "a lag of ", termtext.Plural(g.Lag, "record")), group("no lag")), "."),
+		when(len(g.Nodes) > 1, table("table.list", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
+			each(g.Nodes, groupNodeRow))),
 		when(len(members) > 0, table("table.list.clients", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
 			each(members, func(id *string) node { return p.memberRow(g, *id) }))),
 		when(len(members) < g.Count, el("p.note", "These are the ", len(members), " members with the most unacknowledged messages. ",
-			either(p.Name == "", el("a", href("/groups", "name", g.Name), "Show more"),
+			either(p.Name == "", el("a", href(p.Nodes.address("/groups", "name", g.Name)), "Show more"),
 				el("a", href("/clients", "subscription", g.Name), "List all members")))))
 }
 
+func groupNodeRow(n *admin.GroupNode) node {
+	return el("tr", cell("Node", nodeTag(n.ID, n.Name)), numberCell("Members", count(n.Count)),
+		numberCell("Unacknowledged", count(n.Pending)), numberCell("Lag", count(n.Lag)))
+}
+
 func (p *groupsPage) memberRow(g *admin.Group, id string) node {
-	n, isHere := g.Unacknowledged[id]
-	absent := el("span.state", either(p.Clustered, "offline or on another node", "offline"))
-	return el("tr", el("td.who", clientLink(id)), el("td", either(isHere, stateBadge(admin.Online, ""), absent)),
-		numberCell("Unacknowledged", when(isHere, count(n))))
+	var at admin.NodeRef
+	for _, n := range g.Nodes {
+		if slices.Contains(n.Members, id) {
+			at = n.NodeRef
+		}
+	}
+
+	n, isOnline := g.Unacknowledged[id]
+	absent := el("span.state", either(p.isPartial(), "offline or on a node that is not covered", "offline"))
+	return el("tr", el("td.who", clientLink(id)), el("td", either(isOnline, onlineAt(at, ""), absent)),
+		numberCell("Unacknowledged", when(isOnline, count(n))))
 }

@@ -64,32 +64,35 @@ func settingsTable(settings []admin.Setting) node {
 	}))
 }
 
-func (p bridgesPage) render(isOperator bool) content {
-	footer := el("p.note", "The counts are for this node, since it started.")
-	if len(p) == 0 {
-		footer = remedy("p.empty", "No bridge is configured on this node. "+
+func (p *bridgesPage) render(isOperator bool) content {
+	footer := el("p.note", "The counts are for ", either(p.Coverage == nil, "this node", "the node that reports them"),
+		", since it started.")
+	if len(p.Bridges) == 0 {
+		footer = remedy("p.empty", "No bridge is configured on "+either(p.Coverage == nil, "this node", "the covered nodes")+". "+
 			"A bridge forwards topics to and from another MQTT broker; see docs/guides/bridges.md. "+
 			"Webhooks, which post messages to an HTTP server, appear here too.")
 	}
 	return content{title: "Bridges", menu: "/bridges", body: group(
-		el("h1", "Bridges"),
-		el("div#live-bridges", live(), each(p, func(b *admin.Bridge) node { return bridgeSection(b, isOperator) }), footer),
+		el("h1", "Bridges"), p.Nodes.form("/bridges"),
+		el("div#live-bridges", live(), coverageNotice(p.Coverage),
+			each(p.Bridges, func(b *admin.Bridge) node { return bridgeSection(b, isOperator) }), footer),
 	)}
 }
 
 func bridgeSection(b *admin.Bridge, isOperator bool) node {
-	standby := b.State == "standby"
 	return el("section.bridge",
 		el("div.head", el("h2.name", b.Name), bridgeBadge(b.Condition()),
 			faint("since ", timestamp(b.Since)), when(isOperator, el("div.actions", rewindLink("bridge", b.Name)))),
 		when(b.Error != "", el("p.banner.ill", b.Error)), serverResponse(b.Response, isOperator),
+		when(isOperator && b.ResponseWithheld, el("p.response", "The server's response is shown only in that node's own console.")),
 		when(b.Lagging, el("p.banner.look", "This bridge has been behind for more than a minute.")),
 		el("dl.facts",
+			when(b.NodeID != "", fact("Node", admin.NodeRef{ID: b.NodeID, Name: b.NodeName}.Label())),
 			when(b.Address != "", fact(either(b.Webhook, "URL", "Remote broker"), b.Address)),
 			when(!b.Webhook, fact("Remote client ID", attr("class", "name"), b.ClientID)),
 			fact("Local session", clientLink(b.Session)),
 			el("div", el("dt", "Topic rules"), each(b.Topics, func(rule *string) node { return el("dd.name", *rule) })),
-			when(!standby, fact("Lag", either(b.Lag != 0, "at most "+termtext.Plural(b.Lag, "message"), "none"))),
+			when(!b.IsStandby(), fact("Lag", either(b.Lag != 0, "at most "+termtext.Plural(b.Lag, "message"), "none"))),
 			fact("Messages", count(b.Sent), " out", when(!b.Webhook, ", ", count(b.Received), " in")),
 			when(b.Rate > 0, fact("Throttled to", count(int64(b.Rate)), " per second")),
 			when(b.SetAside > 0, el("div", el("dt", "Set aside: ", count(int64(b.SetAside))),

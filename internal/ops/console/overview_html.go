@@ -10,7 +10,8 @@ import (
 func (p *overviewPage) render(isOperator bool) content {
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
 		p.health(isOperator), clusterLine(p.Cluster), p.figures(), p.history(),
-		el("div.columns", el("section", p.topClients()), el("section", el("h2", "Busiest topics"), p.topTopics())),
+		el("div.columns", el("section", p.topClients(), p.linkToAllClients()),
+			el("section", el("h2", "Busiest topics"), p.topTopics())),
 		el("p.foot", p.Version, ", started ", ago(p.Started), " ago. ", capital(p.Durability),
 			". The rates at the top are averages over the last ", seconds(p.Rates.Seconds), ".",
 			when(p.Cluster != nil, " Persistent sessions and the totals are counted across all nodes, "+
@@ -90,6 +91,11 @@ func (p *overviewPage) topClients() node {
 				numberCell("Out", rate(c.Sent), "/s"))
 		})),
 		el("p.faint", "Averages since the previous refresh or, at first, since each client connected."))
+}
+
+func (p *overviewPage) linkToAllClients() node {
+	return when(p.Cluster != nil, el("p.faint", "This covers only this node. ",
+		el("a", href("/clients", "state", "connected", "sort", "lag"), "Rank the clients of all nodes")))
 }
 
 func (p *overviewPage) topTopics() node {

@@ -74,10 +74,16 @@ func (c *Console) activity(r *http.Request) (page, error) {
 	return p, err
 }
 
-type bridgesPage []admin.Bridge
+type bridgesPage struct {
+	Bridges  []admin.Bridge
+	Nodes    nodeChoice
+	Coverage *admin.NodeCoverage
+}
 
-func (c *Console) bridges(*http.Request) (page, error) {
-	return bridgesPage(c.Admin.Bridges()), nil
+func (c *Console) bridges(r *http.Request) (page, error) {
+	nodes := c.chooseNodes(r)
+	all, coverage, err := c.Admin.Cluster().Bridges(r.Context(), nodes.Selected)
+	return &bridgesPage{all, nodes, coverage}, err
 }
 
 type storagePage struct{ admin.Storage }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,16 +11,21 @@ import (
 
 // Bridges holds the bridges commands.
 type Bridges struct {
-	List    bridgesList    `cmd:"" default:"withargs" aliases:"ls" help:"List this node's bridges and webhooks (the default)."`
+	List    bridgesList    `cmd:"" default:"withargs" aliases:"ls" help:"List the bridges and webhooks (the default)."`
 	Discard bridgesDiscard `cmd:"" help:"Discard the messages that a bridge has set aside."`
 }
 
-type bridgesList struct{}
+type bridgesList struct{ nodesFlag }
+
+// Help returns the text that is printed after the usage line.
+func (*bridgesList) Help() string {
+	return "In a cluster, NODE is the node that runs the bridge. The state is standby if that node was not selected or did not answer."
+}
 
 // Execute implements Command.
-func (*bridgesList) Execute(ctx context.Context, e *Env) error {
-	return view[admin.Bridge]{"BRIDGE STATE FOR ADDRESS LAG SENT RECEIVED DROPPED ERROR", func(b *admin.Bridge) []string {
-		problem := join(": ", b.Error, b.Response)
+func (c *bridgesList) Execute(ctx context.Context, e *Env) error {
+	list := view[admin.Bridge]{"BRIDGE STATE FOR ADDRESS LAG SENT RECEIVED DROPPED ERROR", func(b *admin.Bridge) []string {
+		problem := join(": ", b.Error, b.Response, when(b.ResponseWithheld, "only that node shows the response"))
 		if len(b.OldestSetAside) > 0 {
 			m := &b.OldestSetAside[0]
 			problem += when(problem != "", "; ") +
@@ -29,7 +35,9 @@ func (*bridgesList) Execute(ctx context.Context, e *Env) error {
 			b.Name, b.State + when(b.Lagging, ",lagging") + when(b.Rate > 0, ",throttled"), age(&b.Since), b.Address,
 			number(b.Lag), number(b.Sent), number(b.Received), number(b.Dropped), problem,
 		}
-	}, "No bridges are configured."}.printArray(ctx, e, "/bridges", nil)
+	}, "No bridges are configured."}
+	list = list.withNodes(func(b *admin.Bridge) string { return cmp.Or(b.NodeName, b.NodeID) })
+	return list.printArray(ctx, e, "/bridges", params("node", c.selector(e)))
 }
 
 type bridgesDiscard struct {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -29,30 +30,30 @@ type clientFilters struct {
 // pages returns the list of the clients that match both f and the given parameters.
 func (f *clientFilters) pages(more ...string) pages {
 	query := params(append(more, "search", f.Search, "user", f.User, "subscription", f.Subscription)...)
-	return pages{path: "/clients", query: query, field: "clients", limit: f.Limit}
+	return pages{path: "/clients", query: query, field: "clients", size: admin.MaxPageSize, limit: f.Limit}
 }
 
 type clientsList struct {
 	clientFilters
 	State    string `enum:"all,connected,online,elsewhere,offline" default:"all" help:"Only clients that are connected (to any node), online (on this node), elsewhere or offline."`
-	Address  string `placeholder:"IP[/BITS]" help:"Only this node's connections from this address or network."`
-	Listener string `placeholder:"NAME" help:"Only this node's connections on this listener, such as tcp, tls, ws or wss."`
-	Node     string `placeholder:"NAME" help:"Only clients on this node, as named by rocketmqtt nodes."`
+	Address  string `placeholder:"IP[/BITS]" help:"Only connections from this address or network."`
+	Listener string `placeholder:"NAME" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
+	Node     string `placeholder:"NAME" help:"Only clients on the node with this name or ID; see rocketmqtt nodes."`
 	Sort     string `enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" help:"Sort by id, lag, unacknowledged, received, sent, traffic, newest or oldest."`
 }
 
 // Help returns the text that is printed after the usage line.
 func (*clientsList) Help() string {
-	return "A client must match all filters. The list includes the persistent sessions of all nodes, but only this node's connections " +
-		"have details. IN and OUT count the messages from and to the client on its current connection."
+	return "A client must match all filters. The list covers all nodes. " +
+		"IN and OUT count the messages from and to the client on its current connection."
 }
 
 // Execute implements Command.
 func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 	list := c.pages("state", when(c.State != "all", c.State), "sort", when(c.Sort != "id", c.Sort),
-		"address", c.Address, "listener", c.Listener, "node", c.Node)
+		"address", c.Address, "listener", c.Listener, "node", when(c.Node != admin.AllNodes, c.Node))
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE ADDRESS LISTENER AGE IN OUT UNACKED LAG", func(c *admin.ClientEntry) []string {
-		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, c.Node}
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, cmp.Or(c.NodeName, c.Node)}
 		if n := c.Connection; n != nil {
 			return append(row, n.Address, n.Listener, age(&n.Since), number(n.Received), number(n.Sent),
 				number(n.Unacknowledged), number(n.Lag))
@@ -63,7 +64,7 @@ func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 
 // stateName prefers the state of a session's bridge or webhook, unless that works.
 func stateName(s admin.ClientState, bridge string) string {
-	if s == admin.Online && bridge != "" && bridge != "connected" {
+	if s != admin.Offline && bridge != "" && bridge != "connected" && bridge != "standby" {
 		return bridge
 	}
 	if s == admin.Offline {

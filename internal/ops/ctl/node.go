@@ -15,10 +15,10 @@ type Groups struct {
 	List groupsList `cmd:"" default:"withargs" aliases:"ls" help:"List the shared subscription groups (the default)."`
 }
 
-type groupsList struct{}
+type groupsList struct{ nodesFlag }
 
 // Execute implements Command.
-func (*groupsList) Execute(ctx context.Context, e *Env) error {
+func (c *groupsList) Execute(ctx context.Context, e *Env) error {
 	return view[admin.Group]{"GROUP MEMBERS UNACKED LAG CLIENTS", func(g *admin.Group) []string {
 		var shown []string
 		for _, id := range g.MembersByLoad() {
@@ -28,7 +28,7 @@ func (*groupsList) Execute(ctx context.Context, e *Env) error {
 		}
 		clients := strings.Join(shown, ", ") + when(g.Count > len(shown), fmt.Sprintf(" and %d more", g.Count-len(shown)))
 		return []string{g.Name, number(g.Count), number(g.Pending), number(g.Lag), clients}
-	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", nil)
+	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", params("node", c.selector(e)))
 }
 
 // Settings holds the settings commands.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -28,9 +29,10 @@ func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
 	if c.Offline {
 		state = "offline"
 	}
-	list := c.pages("state", state, "sort", when(c.Sort != "id", c.Sort))
+	list := c.pages("state", state, "sort", when(c.Sort != "id", c.Sort), "brief", "true")
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES PENDING BACKLOG", func(c *admin.ClientEntry) []string {
-		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
+		node := cmp.Or(c.NodeName, c.Node)
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, node, when(c.State == admin.Offline, expiry(c.Expires))}
 		if b := c.Backlog; b != nil {
 			return append(row, number(b.Messages), byteSize(b.Bytes))
 		}

@@ -1,9 +1,9 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -17,6 +17,7 @@ import (
 
 // Top is the top command.
 type Top struct {
+	nodesFlag
 	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"Sort clients by lag, in, out or unacked."`
 	Count int    `short:"n" default:"20" help:"Number of clients to show."`
 	Once  bool   `help:"Print once and exit. This is the default if the output is not a terminal."`
@@ -36,6 +37,8 @@ type topStats struct {
 	Overview admin.Overview `json:"overview"`
 	Nodes    []admin.Node   `json:"nodes"`
 	Clients  []admin.Busy   `json:"clients"`
+
+	notes []string // about the nodes that Clients does not cover
 }
 
 // Execute implements Command.
@@ -43,13 +46,14 @@ func (t *Top) Execute(ctx context.Context, e *Env) error {
 	const home = "\x1b[H\x1b[J" // moves the cursor to the top and clears the screen
 	live := !t.Once && e.Terminal
 	for {
-		found, err := t.fetchStats(ctx, e.API)
+		found, err := t.fetchStats(ctx, e.API, t.selector(e))
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
 			return err
 		case e.JSON:
+			e.notes(found.notes)
 			return e.printJSON(found)
 		}
 		if err := e.write(when(live, home) + found.String()); err != nil || !live || !syncutil.Sleep(ctx, topInterval) {
@@ -58,7 +62,7 @@ func (t *Top) Execute(ctx context.Context, e *Env) error {
 	}
 }
 
-func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client) (*topStats, error) {
+func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client, node string) (*topStats, error) {
 	var found topStats
 	by := map[string]string{"lag": admin.ByLag, "in": admin.ByReceived, "out": admin.BySent, "unacked": admin.ByUnacknowledged}[t.Sort]
 	if err := a.Get(ctx, "/overview", nil, &found.Overview); err != nil {
@@ -68,12 +72,17 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client) (*topStats, e
 		return nil, err
 	}
 	found.Nodes = slices.DeleteFunc(found.Nodes, func(n admin.Node) bool { return n.State == admin.NodeDead })
-	if err := a.Get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}},
-		&found.Clients); err != nil || len(found.Clients) > 0 {
-		return &found, err
+	a.TakeNotes() // The first line says itself that it describes only this node.
+
+	query := params("by", by, "limit", fmt.Sprint(t.Count), "node", node)
+	err := a.Get(ctx, "/clients/top", query, &found.Clients)
+	if err == nil && len(found.Clients) == 0 && by != admin.BySent {
+		// the chosen sort order yields no clients, so show the ones that receive the most messages
+		query.Set("by", admin.BySent)
+		err = a.Get(ctx, "/clients/top", query, &found.Clients)
 	}
-	// the chosen sort order yields no clients, so show the clients that receive the most messages
-	return &found, a.Get(ctx, "/clients/top", url.Values{"by": {admin.BySent}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients)
+	found.notes = a.TakeNotes()
+	return &found, err
 }
 
 // String renders one screen.
@@ -86,7 +95,7 @@ func (f *topStats) String() string {
 		fmt.Fprintf(&b, "  dropped %s/s", perSecond(o.Rates.Dropped))
 	}
 	if len(f.Nodes) > 1 {
-		b.WriteString("  (this node only)")
+		b.WriteString("  (totals for this node only)")
 	}
 	b.WriteString("\n")
 	for _, p := range o.Problems {
@@ -95,12 +104,16 @@ func (f *topStats) String() string {
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	if len(f.Clients) > 0 {
 		// writes to a strings.Builder cannot fail
-		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t  CLIENT")
+		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t"+when(f.Clients[0].NodeID != "", "NODE\t")+"  CLIENT")
 	}
 	for _, c := range f.Clients {
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n",
-			perSecond(c.Received), perSecond(c.Sent), number(c.Lag), number(c.Unacknowledged), termtext.Escape(c.ID))
+		node := when(c.NodeID != "", termtext.Escape(cmp.Or(c.NodeName, c.NodeID))+"\t")
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s  %s\n",
+			perSecond(c.Received), perSecond(c.Sent), number(c.Lag), number(c.Unacknowledged), node, termtext.Escape(c.ID))
 	}
 	_ = table.Flush()
+	for _, note := range f.notes {
+		fmt.Fprintf(&b, "note: %s\n", termtext.Escape(note))
+	}
 	return b.String()
 }

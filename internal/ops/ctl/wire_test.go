@@ -54,6 +54,25 @@ func TestRequestBodies(t *testing.T) {
 	}
 }
 
+func TestSessionsOfAnOlderNode(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := `{"clients":[{"id":"pump","state":"elsewhere","node":"b602"}]}`
+		if r.URL.Query().Has("brief") {
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			body = `{"title":"invalid request","status":422,"errors":["unknown query parameter (query.brief)"]}`
+		}
+		_, _ = io.WriteString(w, body)
+	}))
+	defer server.Close()
+	client, err := apiclient.Remote(server.URL, "", "")
+	testutil.Must(t, err)
+	defer client.Close()
+
+	if got := (&node{t: t, api: client}).output(ctl.Env{}, "sessions"); !strings.Contains(got, "b602") {
+		t.Errorf("the list is %q", got)
+	}
+}
+
 // In a field of 32 bits, this duration would become one second.
 func TestDurationsDoNotWrap(t *testing.T) {
 	n := start(t, admintest.Options{})
