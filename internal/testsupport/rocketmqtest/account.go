@@ -9,12 +9,28 @@ import (
 const (
 	createUser = 3001 // RequestCode.AUTH_CREATE_USER
 	createACL  = 3006 // RequestCode.AUTH_CREATE_ACL
+	updateACL  = 3007 // RequestCode.AUTH_UPDATE_ACL
 )
 
 // CreateAccount creates an account on all brokers. The cluster must run 5.4.0 or newer with
 // Options.ACL. The account may perform only the given actions, which are listed by resource, as in
 // {"Topic:fleet": {"Pub", "Sub"}, "Group:*": {"Sub"}}.
 func (c *Cluster) CreateAccount(account ACL, rights map[string][]string) error {
+	err := c.requestAllBrokers(createUser, map[string]string{"username": account.AccessKey}, map[string]any{
+		"username": account.AccessKey, "password": account.SecretKey, "userType": "Normal",
+	})
+	if err != nil {
+		return err
+	}
+	return c.sendRights(createACL, account, rights)
+}
+
+// Grant adds rights to an account, as mqadmin updateAcl does.
+func (c *Cluster) Grant(account ACL, rights map[string][]string) error {
+	return c.sendRights(updateACL, account, rights)
+}
+
+func (c *Cluster) sendRights(code int, account ACL, rights map[string][]string) error {
 	type entry struct {
 		Resource string   `json:"resource"`
 		Actions  []string `json:"actions"`
@@ -25,13 +41,7 @@ func (c *Cluster) CreateAccount(account ACL, rights map[string][]string) error {
 		entries = append(entries, entry{resource, actions, "Allow"})
 	}
 	subject := "User:" + account.AccessKey
-	err := c.requestAllBrokers(createUser, map[string]string{"username": account.AccessKey}, map[string]any{
-		"username": account.AccessKey, "password": account.SecretKey, "userType": "Normal",
-	})
-	if err != nil {
-		return err
-	}
-	return c.requestAllBrokers(createACL, map[string]string{"subject": subject}, map[string]any{
+	return c.requestAllBrokers(code, map[string]string{"subject": subject}, map[string]any{
 		"subject": subject, "policies": []any{map[string]any{"policyType": "Custom", "entries": entries}},
 	})
 }

@@ -100,7 +100,7 @@ func startNode(t *testing.T, o remoting.Options) *node {
 		_, _ = n.frames.Write(frame)
 		return string(frame) != "malformed"
 	})
-	synctest.Wait()
+	testutil.Settle(t)
 	n.warnings.take() // The fake brokers do not reveal their settings.
 	return n
 }

@@ -206,7 +206,7 @@ func (p *Proxies) checkBrokers(ctx context.Context) {
 // checkBroker checks the LMQ support of one broker. It returns false if the broker does not
 // respond, in which case the next check retries.
 func (p *Proxies) checkBroker(ctx context.Context, b *cluster.Broker) bool {
-	version, err := p.client.BrokerVersion(ctx, b.Addr(), proxyGroup)
+	version, err := p.client.BrokerVersion(ctx, b.Addr(), p.registry.Topic())
 	if err != nil {
 		return false
 	}
