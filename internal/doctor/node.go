@@ -46,7 +46,8 @@ func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Crede
 	case n.isDown():
 		return append(found, examineHeldPorts(ctx, cfg)...)
 	}
-	return slices.Concat(found, examineDiscards(n.metrics), examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
+	return slices.Concat(found, examineCluster(n.overview), examineDiscards(n.metrics),
+		examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
 }
 
 func newLocalNode(cfg *config.Config) *localNode {
@@ -249,6 +250,16 @@ func (n *localNode) socketFinding(sentence string) Finding {
 		f.Hint = "run doctor as the broker's user, for example with sudo -u rocketmqtt"
 	}
 	return f
+}
+
+// examineCluster warns if the node cannot ask the other nodes. Only the node can find out whether
+// it may write their topic, because doctor writes nothing there. o may be nil.
+func examineCluster(o *admin.Overview) []Finding {
+	if o == nil || o.Cluster == nil || o.Cluster.Error == "" {
+		return nil
+	}
+	cause, hint, _ := strings.Cut(o.Cluster.Error, "; ")
+	return []Finding{{Level: Doubtful, Text: cause, Hint: hint}}
 }
 
 // examineDiscards warns if the node discards most of the messages that it reads from RocketMQ.

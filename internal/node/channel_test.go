@@ -40,7 +40,8 @@ func TestChannelIsHiddenFromClients(t *testing.T) {
 		}
 		readers := map[string]*mqtttest.Client{"bridge": hub.Connect("remote", noKeepAlive), "p2p": n.Connect("p2p-reader", noKeepAlive)}
 		readers["bridge"].Subscribe("#", 0)
-		for i, filter := range append([]string{"#", "+", "+/#", channelTopic + "/#", "$share/all/#", "$share/one/" + channelTopic}, names...) {
+		filters := []string{"#", "+", "+/#", channelTopic + "/#", "$share/all/#", "$share/one/" + channelTopic}
+		for i, filter := range append(filters, names...) {
 			readers[filter] = n.Connect(fmt.Sprint("reader", i), noKeepAlive)
 			readers[filter].Subscribe(filter, 0)
 		}
@@ -48,7 +49,7 @@ func TestChannelIsHiddenFromClients(t *testing.T) {
 
 		hub.Connect("writer").Publish(channelTopic, clientPayload, 1)
 		n.Connect("p2p-writer").Publish(channelTopic+"/p2p/p2p-reader", clientPayload, 1)
-		for _, name := range append(names, "t/x,"+channelTopic) { // Commas separate the names of LMQs.
+		for _, name := range append(names, "t/x,"+channelTopic) { // Commas separate LMQs.
 			n.publishInEveryWay(name)
 		}
 		pass()

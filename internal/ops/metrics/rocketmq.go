@@ -199,7 +199,7 @@ func rocketmqCluster() []family {
 				"because clients subscribe to too many first-level topics that no one publishes to. "+
 				"Lookups resume when a node creates the topic or a client subscribes to it again."),
 		rocketmqCounter("registry_strangers_total", func(r *RocketMQ) int64 { return r.Store.NotRegistered.Load() },
-			"Number of messages in MQTT_SYS_TOPIC or MQTT_SYS_USERS that are not valid. No other program should write to these topics."),
+			"Number of messages in MQTT_SYS_TOPIC, MQTT_SYS_USERS or MQTT_SYS_NODES that are not valid. Only nodes should write there."),
 		rocketmqCounter("connections_lost_total", func(r *RocketMQ) int64 { return int64(r.Client.Lost) },
 			"Number of connections to name servers and brokers that were lost or could not be established."),
 		rocketmqCounter("requests_without_room_total", func(r *RocketMQ) int64 { return int64(r.Client.Refused) },

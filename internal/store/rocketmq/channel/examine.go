@@ -25,13 +25,14 @@ func Examine(ctx context.Context, client *remoting.Client, need cluster.Resource
 func checkTopic(ctx context.Context, client *remoting.Client, need cluster.Resources) error {
 	registry, err := client.Route(ctx, need.Registry)
 	if err != nil && !client.IsProxied() {
-		return nil //nolint:nilerr // No node has run yet, and the first one creates both topics.
+		return nil // No node has run yet, and the first one creates both topics.
 	}
 
 	route, err := client.Route(ctx, need.Channel)
 	if errors.Is(err, remoting.ErrTopicNotExist) {
 		return errAbsent
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 

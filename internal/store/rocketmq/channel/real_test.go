@@ -48,7 +48,8 @@ func (n *node) awaitCause(cause string) {
 }
 
 func TestRightsOnRocketMQ(t *testing.T) {
-	owner, limited := rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: secret}, rocketmqtest.ACL{AccessKey: "limited", SecretKey: secret}
+	owner := rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: secret}
+	limited := rocketmqtest.ACL{AccessKey: "limited", SecretKey: secret}
 	c := rocketmqtest.Start(t, rocketmqtest.Options{ACL: &owner})
 	all := []string{"Pub", "Sub", "Get", "Create"}
 	testutil.Must(t, c.CreateAccount(limited, map[string][]string{

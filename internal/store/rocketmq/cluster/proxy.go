@@ -58,7 +58,7 @@ type Resources struct {
 	Cluster  string           // may be empty
 	Queues   map[string]int32 // per broker, by topic
 	Registry string           // the topic that every broker needs
-	Channel  string           // the topic between the nodes, which is optional and thus not in Queues
+	Channel  string           // the optional topic between the nodes, which is not in Queues
 	Group    string
 }
 
