@@ -67,7 +67,7 @@ func (e *noAnswerError) Unwrap() error {
 	if e.node.console != "" {
 		hint += " at " + e.node.console
 	}
-	return &Error{Kind: Unavailable, Title: "no answer from another node", Detail: e.node.Label() + ": " + e.Reason, Hint: hint}
+	return &Error{Kind: Unavailable, Title: "no answer from another node", Detail: e.node.Label() + ": " + e.Cause, Hint: hint}
 }
 
 // ask runs the operation on the nodes, which may include this one, and returns their answers in the
@@ -83,7 +83,7 @@ func (op remote[In, Out]) ask(ctx context.Context, c *Cluster, nodes []member, i
 		case m.self:
 			own = &answers[i]
 		case m.unreachable != "" || c.exchange == nil:
-			answers[i].err = &noAnswerError{m, peers.Failure{Reason: cmp.Or(m.unreachable, "it cannot be asked")}}
+			answers[i].err = &noAnswerError{m, peers.Failure{Cause: cmp.Or(m.unreachable, "it cannot be asked")}}
 		default:
 			asked, ids = append(asked, &answers[i]), append(ids, m.id)
 		}
@@ -110,7 +110,7 @@ func (a *answer[Out]) decode(raw peers.Answer) {
 	case raw.Failure != nil:
 		a.err = &noAnswerError{a.node, *raw.Failure}
 	case json.Unmarshal(raw.Output, &result) != nil:
-		a.err = &noAnswerError{a.node, peers.Failure{Reason: "its answer is malformed", MayHaveRun: true}}
+		a.err = &noAnswerError{a.node, peers.Failure{Cause: "its answer is malformed", MayHaveRun: true}}
 	case result.Err != nil:
 		a.err = result.Err
 	default:
@@ -156,7 +156,7 @@ func cover[Out any](total int, answers []answer[Out]) (values []answer[Out], _ *
 
 		reason := a.err.Error()
 		if none, ok := errors.AsType[*noAnswerError](a.err); ok {
-			reason = none.Reason
+			reason = none.Cause
 		}
 		missing = append(missing, MissingNode{NodeRef: a.node.NodeRef, Reason: reason, Console: a.node.console})
 	}

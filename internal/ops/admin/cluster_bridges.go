@@ -97,7 +97,7 @@ func (c *Cluster) DiscardSetAside(ctx context.Context, name, filter string) (Bri
 	done, err := opDiscardSetAside.askOne(ctx, c, runner, discardRequest{name, filter})
 	if none, ok := errors.AsType[*noAnswerError](err); ok && none.MayHaveRun {
 		err = &Error{
-			Kind: Unavailable, Title: "the outcome is unknown", Detail: runner.describe() + ": " + none.Reason,
+			Kind: Unavailable, Title: "the outcome is unknown", Detail: runner.describe() + ": " + none.Cause,
 			Hint: "the messages may have been discarded; GET /api/v1/bridges lists the bridges",
 		}
 	}

@@ -138,11 +138,11 @@ func (c *Cluster) actOnClient(ctx context.Context, id string, op remote[clientRe
 	switch none, unanswered := errors.AsType[*noAnswerError](err); {
 	case unanswered && none.MayHaveRun:
 		return NodeRef{}, &Error{
-			Kind: Unavailable, Title: "the outcome is unknown", Detail: fmt.Sprintf("%s: %s", last.describe(), none.Reason),
+			Kind: Unavailable, Title: "the outcome is unknown", Detail: fmt.Sprintf("%s: %s", last.describe(), none.Cause),
 			Hint: "the action may have taken effect, so check GET /client?id= before you repeat it or " + last.redirect(),
 		}
 	case unanswered:
-		return NodeRef{}, errOnOtherNode(id, last, none.Reason)
+		return NodeRef{}, errOnOtherNode(id, last, none.Cause)
 	case err != nil || c.IsStandalone():
 		return NodeRef{}, err
 	}

@@ -26,7 +26,7 @@ type Answer struct {
 
 // Failure says why there is no result from a node.
 type Failure struct {
-	Reason string `json:"reason"` // a clause in which "it" is the node
+	Cause string `json:"cause"` // a clause in which "it" is the node
 	// MayHaveRun is false only if the operation has not run and never will.
 	MayHaveRun bool `json:"mayHaveRun,omitempty"`
 }
@@ -60,6 +60,10 @@ func (e *Exchange) Ask(ctx context.Context, nodes []uint64, operation string, in
 
 	c := &call{id: e.lastID.Add(1), lane: e.laneOf(operation), answered: make(chan struct{}, 1)}
 	reason := e.prepare(ctx, c, operation, input)
+	if reason == "" && !c.lane.admit(ctx, len(nodes)) {
+		reason = "there are too many requests for other nodes"
+	}
+
 	c.deadline = time.Now().Add(c.lane.timeout)
 	for _, node := range nodes {
 		c.targets = append(c.targets, target{node: node, giveUpAt: c.deadline})
@@ -71,7 +75,7 @@ func (e *Exchange) Ask(ctx context.Context, nodes []uint64, operation string, in
 	answers := make([]Answer, len(nodes))
 	for i, t := range c.targets {
 		if t.isPending() {
-			t.answer.Failure = &Failure{Reason: reason, MayHaveRun: t.instance != 0}
+			t.answer.Failure = &Failure{Cause: reason, MayHaveRun: t.instance != 0}
 		}
 		if t.answer.Failure != nil {
 			e.stats.Unanswered.Add(1)
@@ -96,12 +100,6 @@ func (e *Exchange) prepare(ctx context.Context, c *call, operation string, input
 	}
 	if err := e.opts.Channel.Err(); err != nil {
 		return "it cannot be asked: " + err.Error()
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, maxRateWait)
-	defer cancel()
-	if c.lane.asks.Wait(ctx) != nil {
-		return "there are too many requests for other nodes"
 	}
 	return ""
 }
@@ -185,7 +183,7 @@ func (e *Exchange) address(c *call) map[uint64]time.Duration {
 		switch p := e.peers[instance]; {
 		case p == nil || !t.isPending():
 		case p.closed:
-			t.answer.Failure = &Failure{Reason: "it has stopped", MayHaveRun: t.instance != 0}
+			t.answer.Failure = &Failure{Cause: "it has stopped", MayHaveRun: t.instance != 0}
 		default:
 			t.instance, deadlines[instance] = instance, p.clock.at(c.deadline)
 		}

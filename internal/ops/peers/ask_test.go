@@ -84,7 +84,7 @@ func TestViewersDoNotHoldUpAnAction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := startPair(t)
 		var viewers sync.WaitGroup
-		for range 10 * askRate {
+		for range 3 * askRate {
 			viewers.Go(func() { a.ask("read", job{Time: 5 * time.Second}) })
 		}
 		synctest.Wait()
@@ -159,7 +159,7 @@ func TestAtMostOnceAndNeverLate(t *testing.T) {
 				case ran[0].at.Sub(askedAt[i]) > ActionTimeout:
 					t.Errorf("request %d began after %v", i, ran[0].at.Sub(askedAt[i]))
 				case answer.Failure != nil && !answer.Failure.MayHaveRun:
-					t.Errorf("request %d ran, although %s", i, answer.Failure.Reason)
+					t.Errorf("request %d ran, although %s", i, answer.Failure.Cause)
 				}
 			}
 			if a.Stats().Answered.Load() == 0 || b.Stats().Refused.Load() == 0 {

@@ -105,7 +105,7 @@ func (n *node) ask(operation string, input any) Answer {
 
 func wantFailure(t *testing.T, got Answer, reason string, mayHaveRun bool) {
 	t.Helper()
-	if f := got.Failure; f == nil || !strings.Contains(f.Reason, reason) || f.MayHaveRun != mayHaveRun {
+	if f := got.Failure; f == nil || !strings.Contains(f.Cause, reason) || f.MayHaveRun != mayHaveRun {
 		t.Errorf("failure = %+v, want %q with MayHaveRun %t", f, reason, mayHaveRun)
 	}
 }

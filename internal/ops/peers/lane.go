@@ -24,11 +24,12 @@ const (
 
 // The limits of each lane. A rate is per second, and twice as much may come at once.
 const (
-	askRate    = 20
-	serveRate  = 100
+	askRate    = 200 // a request counts once for each node, up to maxAskCost
+	maxAskCost = 10
+	serveRate  = 300
 	byteRate   = maxAnswerBytes // of the requests and answers that a node sends, after compression
 	maxRunning = 8
-	maxServed  = 2048 // further requests are ignored
+	maxServed  = 4096 // further requests are ignored
 )
 
 // lane holds the limits of one class of operations. Reads and actions each have a lane, so that
@@ -58,6 +59,13 @@ func (e *Exchange) laneOf(operation string) *lane {
 		return e.reads
 	}
 	return e.actions
+}
+
+// admit reports whether a request for some nodes is within the rate, and waits briefly for that.
+func (l *lane) admit(ctx context.Context, nodes int) bool {
+	ctx, cancel := context.WithTimeout(ctx, maxRateWait)
+	defer cancel()
+	return l.asks.WaitN(ctx, min(nodes, maxAskCost)) == nil
 }
 
 var errTooMuchData = errors.New("the limit on data between nodes has been reached")

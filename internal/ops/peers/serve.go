@@ -82,7 +82,7 @@ func (e *Exchange) serve(l *lane, key requestKey, r *requestBody, repeats <-chan
 		if err := e.send(ctx, l, frame); errors.Is(err, errTooMuchData) && forget != nil {
 			// Giving up the answer also bounds the memory of the remembered ones.
 			e.stats.Dropped.Add(1)
-			frame = encodeFrame(h, answerBody{Failure: &Failure{Reason: "its answer is too large; ask for less", MayHaveRun: true}})
+			frame = encodeFrame(h, answerBody{Failure: &Failure{Cause: "its answer is too large; ask for less", MayHaveRun: true}})
 			_ = e.send(ctx, l, frame) // After any failure, the other node repeats its request.
 		}
 		cancel()
@@ -120,12 +120,12 @@ func (e *Exchange) run(l *lane, r *requestBody) answerBody {
 	e.stats.Served.Add(1)
 	encoded, err := json.Marshal(output)
 	if err != nil {
-		return answerBody{Failure: &Failure{Reason: "it cannot encode its answer: " + err.Error(), MayHaveRun: true}}
+		return answerBody{Failure: &Failure{Cause: "it cannot encode its answer: " + err.Error(), MayHaveRun: true}}
 	}
 	return answerBody{Output: encoded}
 }
 
 func (e *Exchange) refuse(reason string) answerBody {
 	e.stats.Refused.Add(1)
-	return answerBody{Failure: &Failure{Reason: reason}}
+	return answerBody{Failure: &Failure{Cause: reason}}
 }
