@@ -162,6 +162,13 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 	var nodes []struct{ Name string }
 	testutil.Must(t, json.Unmarshal([]byte(n.expect("nodes --json", 0, "name")), &nodes))
 	n.expect("clients --node "+nodes[0].Name, 0, "No clients were found")
+	for _, line := range []string{
+		"storage show", "storage queues", "stats", "topics top", "log-level info", "log-level reset",
+		"trace start --client x", "trace stop --client x",
+	} {
+		n.expect(line+" --node typo", 1, "node not found")
+		n.expect(line+" --node "+nodes[0].Name, 0, "")
+	}
 	n.checkCoverage()
 }
 
@@ -179,7 +186,8 @@ func (n *proxiedNode) checkCoverage() {
 		for method, op := range operations {
 			keys := []string{strings.ToUpper(method) + " " + path}
 			for _, p := range op.Parameters {
-				if p.Name != "after" && p.Name != "before" { // package ctl tests the paging
+				// Package ctl tests the paging, and package node the cursors of a cluster.
+				if p.Name != "after" && p.Name != "before" && p.Name != "older" && p.Name != "newer" {
 					keys = append(keys, keys[0]+"?"+p.Name)
 				}
 			}

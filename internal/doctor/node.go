@@ -194,6 +194,9 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	for _, p := range problems {
 		found = append(found, findingOf(p))
 	}
+	if o := n.overview; o != nil && o.Cluster != nil && o.Cluster.Nodes+o.Cluster.Dead > 1 {
+		found = append(found, Finding{Text: "only the local node was examined; rocketmqtt status lists the others, with their problems"})
+	}
 	if ready && n.overview == nil {
 		found = append(found, n.socketFinding("refusals, lag and failed reloads were not checked, because"))
 	}

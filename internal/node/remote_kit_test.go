@@ -108,6 +108,13 @@ func (n *operatedNode) run(line string) string {
 		Groups   ctl.Groups   `cmd:""`
 		Bridges  ctl.Bridges  `cmd:""`
 		Bans     ctl.Bans     `cmd:""`
+		Events   ctl.Events   `cmd:""`
+		Trace    ctl.Trace    `cmd:""`
+		Topics   ctl.Topics   `cmd:""`
+		Storage  ctl.Storage  `cmd:""`
+		Settings ctl.Settings `cmd:""`
+		Stats    ctl.Stats    `cmd:""`
+		LogLevel ctl.LogLevel `cmd:""`
 	}
 	parsed, parseErr := kong.Must(&model).Parse(strings.Fields(line))
 	client, err := apiclient.Remote("http://alice@"+n.console, "", "console-secret")

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // ClusterEventQuery selects events of several nodes. At most one of Before, Older and Newer is set.
@@ -17,9 +18,9 @@ type ClusterEventQuery struct {
 
 // eventRequest asks a node for the events next to its mark.
 type eventRequest struct {
-	Query   EventQuery `json:"query"`
-	Marks   eventMarks `json:"marks,omitempty"`
-	Forward bool       `json:"forward,omitempty"` // toward newer events
+	Query   EventQuery  `json:"query"`
+	Marks   eventCursor `json:"marks,omitempty"`
+	Forward bool        `json:"forward,omitempty"` // toward newer events
 }
 
 // eventBatch is a node's answer to an eventRequest.
@@ -42,18 +43,18 @@ func (b *eventBatch) nextID() int64 {
 var opEvents = remote[eventRequest, eventBatch]{name: "events", right: operator.View, run: (*Admin).readEventBatch}
 
 func (a *Admin) readEventBatch(ctx context.Context, r eventRequest) (eventBatch, error) {
-	b := a.opts.History.events.readBatch(r)
+	b := a.opts.History.events.readBatch(store.RunOf(a.cluster.self().id), r)
 	if n := countFitting(ctx, b.Events); n < len(b.Events) {
 		b.Events, b.Next = b.Events[:n], b.Events[n].ID
 	}
 	return b, nil
 }
 
-func (ev *events) readBatch(r eventRequest) eventBatch {
+func (ev *events) readBatch(run uint64, r eventRequest) eventBatch {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	b := eventBatch{Run: ev.run, Newest: ev.last}
-	mark, marked := r.Marks.find(ev.run)
+	b := eventBatch{Run: run, Newest: ev.last}
+	mark, marked := r.Marks.find(run)
 	if r.Forward {
 		b.Events, b.Next = ev.listAfterLocked(r.Query, mark)
 		return b
@@ -77,8 +78,9 @@ func (c *Cluster) Events(ctx context.Context, q ClusterEventQuery) (EventPage, e
 		return EventPage{}, err
 	}
 	selector := q.Node
-	if _, isOwn := cursor.marks.find(c.local.opts.History.events.run); selector == "" && !isOwn {
-		selector = cursor.node
+	if selector == "" && len(cursor) == 1 {
+		// A load balancer may have passed the previous request to another node.
+		selector = c.member(cursor[0].Run).ID
 	}
 	nodes, err := choose(c.members(), selector)
 	if err != nil {
@@ -90,14 +92,11 @@ func (c *Cluster) Events(ctx context.Context, q ClusterEventQuery) (EventPage, e
 
 	// Every node reads every answer, so each one sends only twice its share of a large page.
 	q.normalize()
-	r := eventRequest{Query: q.EventQuery, Marks: cursor.marks, Forward: q.Newer != ""}
+	r := eventRequest{Query: q.EventQuery, Marks: cursor, Forward: q.Newer != ""}
 	r.Query.Limit = min(q.Limit, max(minEventBatch, 2*q.Limit/len(nodes)))
 	batches, coverage, err := opEvents.gather(ctx, c, selector, r)
 	if err != nil {
 		return EventPage{}, err
-	}
-	if q.Node == "" {
-		cursor.node = batches[0].node.ID
 	}
 
 	p := EventPage{Events: takeEvents(batches, q.Limit, r.Forward), Coverage: coverage}
@@ -169,7 +168,7 @@ func nextBatch(batches []answer[eventBatch], forward bool) (next *answer[eventBa
 
 // continueBackward sets the cursors, given what takeEvents has left of the batches.
 func (p *EventPage) continueBackward(cursor eventCursor, batches []answer[eventBatch]) {
-	var older, newer eventMarks
+	var older, newer eventCursor
 	more := false
 	for i := range batches {
 		b := &batches[i].value
@@ -181,14 +180,14 @@ func (p *EventPage) continueBackward(cursor eventCursor, batches []answer[eventB
 	if more {
 		p.Older = cursor.advance(older).String()
 	}
-	if len(cursor.marks) == 0 {
+	if len(cursor) == 0 {
 		p.Newer = cursor.advance(newer).String()
 	}
 }
 
 // continueForward is like continueBackward, and also counts the gaps in the IDs.
 func (p *EventPage) continueForward(q *EventQuery, cursor eventCursor, batches []answer[eventBatch]) {
-	var newer eventMarks
+	var newer eventCursor
 	var passed int64
 	for i := range batches {
 		b := &batches[i].value
@@ -196,7 +195,7 @@ func (p *EventPage) continueForward(q *EventQuery, cursor eventCursor, batches [
 		if next := b.nextID(); next != 0 {
 			mark.ID, p.More = next-1, true
 		}
-		previous, _ := cursor.marks.find(b.Run)
+		previous, _ := cursor.find(b.Run)
 		newer, passed = append(newer, mark), passed+mark.ID-previous
 	}
 

@@ -11,7 +11,8 @@ func remoteOperations() []remoteOperation {
 		opConnections, opTop, opGroups, opBridges, opDiscardSetAside,
 
 		// Events, traces and the node itself
-		opEvents,
+		opEvents, opStartTrace, opStopTrace, opTraces, opReceivers,
+		opStorage, opQueues, opSeries, opTopTopics, opLogLevel,
 
 		// Settings
 		opSharedSettings,

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"strings"
 	"sync"
@@ -59,9 +58,6 @@ const (
 // refusals cannot evict the disconnects.
 type events struct {
 	now func() time.Time
-	// run identifies this sequence of event IDs. The node's ID cannot, because it also changes when
-	// the node rejoins its cluster.
-	run uint64
 
 	mu          sync.Mutex
 	last        int64 // the ID of the newest event
@@ -84,7 +80,7 @@ type repetition struct {
 
 func newEvents() *events {
 	return &events{
-		now: time.Now, run: rand.Uint64(), repeated: map[repetition]int64{},
+		now: time.Now, repeated: map[repetition]int64{},
 		disconnects: eventRing{capacity: maxDisconnects},
 		refusals:    eventRing{capacity: maxRefusals},
 		actions:     eventRing{capacity: maxActions},

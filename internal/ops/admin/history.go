@@ -227,6 +227,8 @@ func (h *History) sampleBefore(now time.Time, age time.Duration) (found sample) 
 type Series struct {
 	Times  []int64              `json:"times" doc:"Unix times in seconds."`
 	Values map[string][]float32 `json:"values" doc:"Maps the name of each series to one value per entry in times. received, sent, connects, refused, publishesRefused and dropped are rates per second. receivedBytes and sentBytes are bytes per second. clients, unacknowledged and lag are the values at that time. syncSeconds is the average time that a publisher waited for the embedded log. cpu is the average number of cores that the process used, and memory is its resident size in bytes. Both are 0 if the operating system does not report them."`
+
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The node that the series describe. Absent on a standalone broker."`
 }
 
 // Series returns the last hour in steps of 10 s, or the last day in steps of a minute.

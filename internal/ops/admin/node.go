@@ -89,6 +89,8 @@ type Storage struct {
 	Brokers    []Broker `json:"brokers,omitempty" doc:"The RocketMQ brokers."`
 	Refused    int64    `json:"refused" doc:"Messages that the store has refused since startup."`
 	Resent     int64    `json:"resent" doc:"Requests to RocketMQ that were resent since startup."`
+
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The node whose view and counts these are. Absent on a standalone broker."`
 }
 
 // Log describes the embedded log.
@@ -153,7 +155,7 @@ type Queue struct {
 	Topic  string `json:"topic" doc:"The RocketMQ topic, which is named after the first-level topic of its messages."`
 	Broker string `json:"broker" doc:"The name of the RocketMQ broker that has the queue."`
 	Queue  int    `json:"queue" doc:"The ID of the queue on that broker."`
-	Offset int64  `json:"offset" doc:"The offset up to which this node has read."`
+	Offset int64  `json:"offset" doc:"The offset up to which the node has read."`
 }
 
 // Queues returns up to limit queues of a RocketMQ topic, or of all topics if topic is empty.

@@ -8,11 +8,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// Receivers lists the subscribers on this node that would currently receive a message on a topic.
+// Receivers lists the subscribers that would currently receive a message on a topic.
 type Receivers struct {
-	Clients []string // at most 100
-	Groups  []string // shared subscription groups; one member of each receives it
-	Count   int
+	Clients []string `json:"clients"` // at most 100
+	Groups  []string `json:"groups"`  // shared subscription groups; one member of each receives it
+	Count   int      `json:"count"`
+
+	Coverage *NodeCoverage `json:"-"`
 }
 
 // Receivers returns the subscribers of a topic that are connected to this node.

@@ -14,6 +14,8 @@ import (
 type Following struct {
 	Rules    []FollowRule      `json:"rules" doc:"The active trace rules. Traced messages are kept after their rule ends."`
 	Messages []FollowedMessage `json:"messages" doc:"The traced messages, newest first."`
+
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The nodes whose rules and steps are listed. Absent on a standalone broker."`
 }
 
 // FollowRule selects the messages to trace by client, by topic, or by both.
@@ -21,12 +23,15 @@ type FollowRule struct {
 	Client string    `json:"client,omitempty" doc:"The client ID of a publisher or a subscriber."`
 	Filter string    `json:"filter,omitempty" doc:"A topic filter."`
 	Until  time.Time `json:"until" doc:"When the rule ends."`
+
+	MissingOn []NodeRef     `json:"missingOn,omitempty" doc:"The nodes that answered, but do not have the rule, for example because they started later."`
+	Coverage  *NodeCoverage `json:"coverage,omitempty" doc:"In the response that starts a trace, the nodes that have started it. Absent on a standalone broker."`
 }
 
-// FollowedMessage is the trace of one message on this node.
+// FollowedMessage is the trace of one message.
 type FollowedMessage struct {
 	Topic string         `json:"topic,omitempty" doc:"The topic of the message."`
-	From  string         `json:"from,omitempty" doc:"The publisher's client ID. Absent if the message was published on another node or by an application."`
+	From  string         `json:"from,omitempty" doc:"The publisher's client ID. Absent if the message was published by an application, or if its publisher was not traced."`
 	Place string         `json:"place,omitempty" doc:"The message's position in the store, which is the same on every node."`
 	Steps []FollowedStep `json:"steps" doc:"The steps of the message, in order."`
 }
@@ -38,13 +43,26 @@ type FollowedStep struct {
 	Client string    `json:"client,omitempty" doc:"The client ID of the publisher or the subscriber that the step concerns."`
 	QoS    byte      `json:"qos" doc:"The QoS at this step."`
 	Detail string    `json:"detail,omitempty" doc:"Further details, such as the reason for a refusal."`
+
+	NodeID   string `json:"nodeId,omitempty" doc:"The ID of the node that took the step, and whose clock gave the time. Absent on a standalone broker."`
+	NodeName string `json:"nodeName,omitempty" doc:"The name of that node."`
 }
+
+func followRuleOf(r trace.Rule) FollowRule {
+	return FollowRule{Client: r.Client, Filter: r.Filter, Until: r.Until}
+}
+
+// The names of the actions in the audit records.
+const (
+	actionStartTrace = "follow"
+	actionStopTrace  = "follow no longer"
+)
 
 // StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
 // default duration.
 func (a *Admin) StartTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
 	rule, err := a.startTrace(client, filter, minutes)
-	a.audit(ctx, "follow", describeTrace(client, filter), err)
+	a.audit(ctx, actionStartTrace, describeTrace(client, filter), err)
 	return rule, err
 }
 
@@ -60,13 +78,13 @@ func (a *Admin) startTrace(client, filter string, minutes int) (FollowRule, erro
 			Hint: "a trace needs a client ID or a valid topic filter; if too many are active, stop one",
 		}
 	}
-	return FollowRule(r), nil
+	return followRuleOf(r), nil
 }
 
 // StopTrace removes the trace rule with the given client and filter.
 func (a *Admin) StopTrace(ctx context.Context, client, filter string) {
 	a.opts.Tracer.Stop(client, filter)
-	a.audit(ctx, "follow no longer", describeTrace(client, filter), nil)
+	a.audit(ctx, actionStopTrace, describeTrace(client, filter), nil)
 }
 
 func describeTrace(client, filter string) string { return strings.TrimSpace(client + " " + filter) }
@@ -75,12 +93,12 @@ func describeTrace(client, filter string) string { return strings.TrimSpace(clie
 func (a *Admin) Traces(limit int) Following {
 	out := Following{Rules: []FollowRule{}, Messages: []FollowedMessage{}}
 	for _, r := range a.opts.Tracer.Rules() {
-		out.Rules = append(out.Rules, FollowRule(r))
+		out.Rules = append(out.Rules, followRuleOf(r))
 	}
 	for _, m := range a.opts.Tracer.Messages(limit) {
 		one := FollowedMessage{Topic: m.Topic, From: m.From, Place: a.formatPosition(m.At)}
 		for _, s := range m.Steps {
-			one.Steps = append(one.Steps, FollowedStep{s.Time, string(s.Kind), s.Client, s.QoS, s.Detail})
+			one.Steps = append(one.Steps, FollowedStep{Time: s.Time, Kind: string(s.Kind), Client: s.Client, QoS: s.QoS, Detail: s.Detail})
 		}
 		out.Messages = append(out.Messages, one)
 	}

@@ -17,22 +17,30 @@ type LogLevelChange struct {
 }
 
 func (api *API) logLevelRoutes() {
+	type change struct {
+		NodeQuery
+		Body LogLevelChange
+	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.Manage, method: http.MethodPost, path: "/log-level",
-		summary: "Make this node's log more detailed for a limited time",
-	}, func(ctx context.Context, in *request[LogLevelChange]) (admin.LogLevel, error) {
+		summary: "Make a node's log more detailed for a limited time",
+	}, func(ctx context.Context, in *change) (admin.LogLevel, error) {
 		level, d := slog.LevelDebug, time.Duration(in.Body.Seconds)*time.Second
 		if in.Body.Level == "info" {
 			level = slog.LevelInfo
 		}
-		return api.admin.RaiseLogLevel(ctx, level, d), nil
+		now, err := api.admin.Cluster().RaiseLogLevel(ctx, in.Node, level, d)
+		setCoverage(ctx, now.Coverage)
+		return now, err
 	})
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.Manage, method: http.MethodDelete, path: "/log-level",
 		summary: "Return to the configured log level",
-	}, func(ctx context.Context, _ *nothing) (admin.LogLevel, error) {
-		return api.admin.ResetLogLevel(ctx), nil
+	}, func(ctx context.Context, in *NodeQuery) (admin.LogLevel, error) {
+		now, err := api.admin.Cluster().ResetLogLevel(ctx, in.Node)
+		setCoverage(ctx, now.Coverage)
+		return now, err
 	})
 }

@@ -28,23 +28,29 @@ func (api *API) nodeRoutes() {
 		return api.admin.Cluster().Nodes(), nil
 	})
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/storage",
 		summary: "Get the state of the message store",
-	}, func(context.Context, *nothing) (admin.Storage, error) {
-		return api.admin.Storage(), nil
+		errors:  causes{invalid: severalNodes},
+	}, func(ctx context.Context, in *OneNodeQuery) (admin.Storage, error) {
+		found, err := api.admin.Cluster().Storage(ctx, in.Node)
+		setCoverage(ctx, found.Coverage)
+		return found, err
 	})
 	type queues struct {
+		OneNodeQuery
 		Topic string `query:"topic" doc:"A RocketMQ topic. If omitted, the queues of all topics are listed."`
 		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"1000" doc:"The maximum number of queues."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/queues",
-		summary: "List the RocketMQ queues that this node reads, with their offsets",
-		errors:  causes{invalid: "The topic is an unescaped plus sign."},
-	}, func(_ context.Context, in *queues) ([]admin.Queue, error) {
-		return api.admin.Queues(in.Topic, in.Limit), nil
+		summary: "List the RocketMQ queues that a node reads, with their offsets",
+		errors:  causes{invalid: "The topic is an unescaped plus sign. " + severalNodes},
+	}, func(ctx context.Context, in *queues) ([]admin.Queue, error) {
+		found, coverage, err := api.admin.Cluster().Queues(ctx, in.Node, in.Topic, in.Limit)
+		setCoverage(ctx, coverage)
+		return found, err
 	})
 	route(api, operation{
 		scope: thisNode,
@@ -63,25 +69,37 @@ func (api *API) nodeRoutes() {
 		setCoverage(ctx, coverage)
 		return all, err
 	})
+}
+
+// statisticsRoutes registers the routes that report on the traffic of a node.
+func (api *API) statisticsRoutes() {
 	type span struct {
+		OneNodeQuery
 		Span string `query:"span" enum:"hour,day" default:"hour" doc:"The last hour at 10 s resolution, or the last day at one-minute resolution."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/history",
 		summary: "Get time series for the last hour or day",
-	}, func(_ context.Context, in *span) (admin.Series, error) {
-		return api.admin.Series(in.Span == "day"), nil
+		errors:  causes{invalid: severalNodes},
+	}, func(ctx context.Context, in *span) (admin.Series, error) {
+		found, err := api.admin.Cluster().Series(ctx, in.Node, in.Span == "day")
+		setCoverage(ctx, found.Coverage)
+		return found, err
 	})
 	type topTopics struct {
+		OneNodeQuery
 		By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"Whether to rank by messages or by payload bytes."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of topics."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/topics/top",
 		summary: "List the busiest topics of the topic tree",
-	}, func(_ context.Context, in *topTopics) ([]admin.Loud, error) {
-		return api.admin.TopTopics(in.By == "bytes", in.Limit), nil
+		errors:  causes{invalid: severalNodes},
+	}, func(ctx context.Context, in *topTopics) ([]admin.Loud, error) {
+		found, coverage, err := api.admin.Cluster().TopTopics(ctx, in.Node, in.By == "bytes", in.Limit)
+		setCoverage(ctx, coverage)
+		return found, err
 	})
 }

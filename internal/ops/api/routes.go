@@ -60,6 +60,7 @@ func New(a *admin.Admin, log *slog.Logger) *API {
 	api.clientRoutes()
 	api.messageRoutes()
 	api.requestRoutes()
+	api.statisticsRoutes()
 	api.eventRoutes()
 	api.traceRoutes()
 	api.logLevelRoutes()

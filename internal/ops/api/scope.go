@@ -31,6 +31,19 @@ type NodeQuery struct {
 	Node string `query:"node" doc:"The name or ID of a node, or all. The default is the node that gets the request."`
 }
 
+// AllNodesQuery is like NodeQuery, for an operation that covers the cluster by default.
+type AllNodesQuery struct {
+	Node string `query:"node" default:"all" doc:"The name or ID of a node, or all."`
+}
+
+// OneNodeQuery is like NodeQuery, for an operation that describes one node at a time.
+type OneNodeQuery struct {
+	Node string `query:"node" doc:"The name or ID of one node. The default is the node that gets the request."`
+}
+
+// severalNodes is the reason why a OneNodeQuery is invalid.
+const severalNodes = "More than one node is selected."
+
 const (
 	// coverageHeader holds an admin.NodeCoverage, because a JSON array has no room for one.
 	coverageHeader = "Rocketmqtt-Coverage"

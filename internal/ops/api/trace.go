@@ -18,37 +18,49 @@ type FollowedBody struct {
 // traceRoutes registers the routes for message tracing.
 func (api *API) traceRoutes() {
 	type list struct {
+		AllNodesQuery
 		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.View, method: http.MethodGet, path: "/follow",
 		summary: "List the traced messages, with a timestamp for each step",
-	}, func(_ context.Context, in *list) (admin.Following, error) {
-		return api.admin.Traces(in.Limit), nil
+	}, func(ctx context.Context, in *list) (admin.Following, error) {
+		found, err := api.admin.Cluster().Traces(ctx, in.Node, in.Limit)
+		setCoverage(ctx, found.Coverage)
+		return found, err
 	})
+	type start struct {
+		AllNodesQuery
+		Body FollowedBody
+	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.Manage, method: http.MethodPost, path: "/follow",
 		summary: "Trace the messages of a client or a topic for a few minutes",
 		errors:  causes{invalid: "The rule is empty or invalid, or too many traces are active."},
-	}, func(ctx context.Context, in *request[FollowedBody]) (admin.FollowRule, error) {
-		return api.admin.StartTrace(ctx, in.Body.Client, in.Body.Filter, in.Body.Minutes)
+	}, func(ctx context.Context, in *start) (admin.FollowRule, error) {
+		rule, err := api.admin.Cluster().StartTrace(ctx, in.Node, in.Body.Client, in.Body.Filter, in.Body.Minutes)
+		setCoverage(ctx, rule.Coverage)
+		return rule, err
 	})
 	type end struct {
+		AllNodesQuery
 		Client string `query:"client" doc:"The client ID with which the trace was started, if any."`
 		Filter string `query:"filter" doc:"The topic filter with which the trace was started, if any."`
 	}
 	type ended struct {
-		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
+		Following []admin.FollowRule  `json:"following" doc:"The trace rules that are still active."`
+		Coverage  *admin.NodeCoverage `json:"coverage,omitempty" doc:"The nodes that have stopped the trace. Absent on a standalone broker."`
 	}
 	route(api, operation{
-		scope: thisNode,
+		scope: selectedNodes,
 		right: operator.Manage, method: http.MethodDelete, path: "/follow",
 		summary: "Stop a trace",
 		errors:  causes{invalid: "The filter has an unescaped plus sign as a level."},
 	}, func(ctx context.Context, in *end) (ended, error) {
-		api.admin.StopTrace(ctx, in.Client, in.Filter)
-		return ended{api.admin.Traces(1).Rules}, nil
+		rules, coverage, err := api.admin.Cluster().StopTrace(ctx, in.Node, in.Client, in.Filter)
+		setCoverage(ctx, coverage)
+		return ended{rules, coverage}, err
 	})
 }

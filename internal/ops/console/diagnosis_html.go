@@ -46,7 +46,7 @@ func (p *tracePage) render(isOperator bool) content {
 			el("button", "Start trace"), faint("Enter a topic, a client ID, or both. A trace runs for ten minutes."))),
 		when(len(p.Rules) > 0, table("table.list", headings("Topics", "Client", "Until", ""),
 			each(p.Rules, func(r *admin.FollowRule) node { return traceRow(r, isOperator) }))),
-		el("div#live-follow", live(), each(p.Messages, tracedMessage),
+		el("div#live-follow", live(), coverageNotice(p.Coverage), each(p.Messages, tracedMessage),
 			when(len(p.Messages) == 0, empty(either(len(p.Rules) > 0, "No matching message has arrived yet.",
 				"Start a trace to see each step of a message: who published it, where it is stored, who received it, "+
 					"and why other subscribers did not.")))),
@@ -68,8 +68,9 @@ func tracedMessage(m *admin.FollowedMessage) node {
 			faint(moment(start), when(m.From != "", " from ", clientLink(m.From)), when(m.Place != "", ", ", m.Place))),
 		table("table.list", group(headings("Step", "Client"), numberHeadings("Elapsed"), headings("")),
 			each(m.Steps, func(s *admin.FollowedStep) node {
-				return el("tr", cell("Step", s.Kind), cell("Client", when(s.Client != "", clientLink(s.Client))),
-					numberCell("Elapsed", fmt.Sprintf("+%.1f ms", float64(s.Time.Sub(start).Microseconds())/1000)),
+				return el("tr", cell("Step", s.Kind, when(s.NodeID != "", " ", el("small", "on ", nodeTag(s.NodeID, s.NodeName)))),
+					cell("Client", when(s.Client != "", clientLink(s.Client))),
+					numberCell("Elapsed", fmt.Sprintf("%+.1f ms", float64(s.Time.Sub(start).Microseconds())/1000)),
 					el("td.faint", s.Detail))
 			})))
 }

@@ -6,7 +6,9 @@ import (
 )
 
 func (p *storagePage) render(bool) content {
-	return content{title: "Storage", menu: "/storage", body: group(el("h1", "Storage"), el("div#live-storage", live(),
+	heading := group(el("h1", "Storage"), p.Node.form("/storage"))
+	return content{title: "Storage", menu: "/storage", body: group(heading, el("div#live-storage", live(),
+		coverageNotice(p.Coverage),
 		el("p.lead", capital(p.Durability), "."),
 		logFigures(p.Log),
 		when(len(p.Brokers) > 0, el("h2", "RocketMQ brokers"),
@@ -50,7 +52,7 @@ func (p *settingsPage) render(bool) content {
 		remedy("p.faint", "The settings that are in effect on this node. Secrets are masked. "+
 			"See docs/reference/configuration.md for what each key does."),
 		differencesSection(p.Comparison),
-		el("section", el("h2", "Configured"),
+		el("section", el("h2", "Configured"), coverageNotice(p.Coverage),
 			either(len(p.Set) > 0, settingsTable(p.Set), empty("All settings have their default values."))),
 		el("section", el("h2", "Defaults"), settingsTable(p.Default)),
 	)}

@@ -95,7 +95,11 @@ type topicPage struct {
 }
 
 func (c *Console) topic(r *http.Request, name string) (_ page, err error) {
-	p := &topicPage{Info: c.Admin.Topic(name), Receivers: c.Admin.Receivers(name)}
+	p := &topicPage{Info: c.Admin.Topic(name)}
+	p.Receivers, err = c.Admin.Cluster().Receivers(r.Context(), name)
+	if err != nil {
+		return nil, err
+	}
 	p.messagesPage, err = c.loadMessages(r, name)
 	if err != nil {
 		return nil, err

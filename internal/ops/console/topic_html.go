@@ -28,7 +28,7 @@ func (p *topicPage) render(isOperator bool) content {
 		el("div#live-messages.scroll", p.live(), p.history(isOperator)),
 		p.historyLinks(),
 		el("section#live-retained", p.live(), el("div.head", p.retainedHeading(isOperator, "Clear…")), retained),
-		el("section#live-receivers", p.live(), el("h2", "Subscribers"), subscribers(&p.Receivers)),
+		el("section#live-receivers", p.live(), el("h2", "Subscribers"), coverageNotice(p.Receivers.Coverage), subscribers(&p.Receivers)),
 		el("p.links", el("a", href("/why", "topic", p.Filter), "Why is a client not receiving this topic?"),
 			el("a", href("/follow", "filter", p.Filter), "Trace messages"), el("a", below, "Topics below this one")),
 		when(isOperator, publishForm("", p.Filter)),
@@ -166,7 +166,7 @@ func (p *topicPage) history(isOperator bool) node {
 
 func subscribers(r *admin.Receivers) node {
 	if r.Count == 0 {
-		return empty("No client on this node has a matching subscription. " +
+		return empty(either(r.Coverage != nil, "No connected client", "No client on this node") + " has a matching subscription. " +
 			"Topics are case-sensitive, and spaces and leading slashes matter.")
 	}
 	return group(

@@ -14,17 +14,18 @@ type tracePage struct {
 
 func (c *Console) traces(r *http.Request) (page, error) {
 	q := r.URL.Query()
-	return &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: c.Admin.Traces(pageRows)}, nil
+	found, err := c.Admin.Cluster().Traces(r.Context(), admin.AllNodes, pageRows)
+	return &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: found}, err
 }
 
 func (c *Console) startTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	_, err := c.Admin.StartTrace(r.Context(), client, filter, 0)
+	_, err := c.Admin.Cluster().StartTrace(r.Context(), admin.AllNodes, client, filter, 0)
 	return "/follow", err
 }
 
 func (c *Console) stopTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	c.Admin.StopTrace(r.Context(), client, filter)
-	return address("/follow", "client", client, "filter", filter), nil
+	_, _, err := c.Admin.Cluster().StopTrace(r.Context(), admin.AllNodes, client, filter)
+	return address("/follow", "client", client, "filter", filter), err
 }

@@ -25,6 +25,7 @@ const (
 // treePage is the start of Topics: either a part of the topic tree, or the results of a search.
 type treePage struct {
 	Coverage admin.Coverage
+	Nodes    *admin.NodeCoverage
 	Search   string
 	Branch   string // the prefix at the top of the page
 	After    string
@@ -75,7 +76,7 @@ func (c *Console) topics(r *http.Request) (page, error) {
 		topics = append(topics, p.Rows[i].Topic)
 	}
 	api.GuardContent(r.Context(), c.payloadLog, about, api.LastMessages(topics)...)
-	p.Coverage = c.Admin.TopicCoverage()
+	p.Coverage, p.Nodes = c.Admin.TopicCoverage(), c.Admin.Cluster().LocalCoverage()
 	return p, nil
 }
 

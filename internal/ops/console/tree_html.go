@@ -28,7 +28,7 @@ func (p *treePage) render(isOperator bool) content {
 			each(p.Coverage.Notes, func(note *string) node { return el("p.banner.look", *note) }),
 			when(p.Coverage.Clustered, el("p.note", "This node sees what its own clients publish. It sees other messages only on the "+
 				"first-level topics that one of its clients or an open page subscribes to. Retained messages of all nodes are included.")),
-			p.tree(),
+			coverageNotice(p.Nodes), p.tree(),
 			when(p.After+p.Next != "", pageLinks(p.After, p.Link("after", ""), p.Next, p.Link("after", p.Next), "Next page")),
 			when(p.IsStart() && p.Coverage.Enabled, p.busiest()),
 			coverageNote(&p.Coverage)),

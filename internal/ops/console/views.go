@@ -86,20 +86,26 @@ func (c *Console) bridges(r *http.Request) (page, error) {
 	return &bridgesPage{all, nodes, coverage}, err
 }
 
-type storagePage struct{ admin.Storage }
+type storagePage struct {
+	admin.Storage
+	Node nodeChoice
+}
 
-func (c *Console) storage(*http.Request) (page, error) {
-	return &storagePage{c.Admin.Storage()}, nil
+func (c *Console) storage(r *http.Request) (page, error) {
+	choice := c.chooseNode(r)
+	found, err := c.Admin.Cluster().Storage(r.Context(), choice.Selected)
+	return &storagePage{found, choice}, err
 }
 
 // settingsPage separates the settings that were set explicitly from the defaults.
 type settingsPage struct {
 	Set, Default []admin.Setting
 	Comparison   *admin.Comparison
+	Coverage     *admin.NodeCoverage
 }
 
 func (c *Console) settings(*http.Request) (page, error) {
-	p := &settingsPage{Comparison: c.Admin.Cluster().Comparison()}
+	p := &settingsPage{Comparison: c.Admin.Cluster().Comparison(), Coverage: c.Admin.Cluster().LocalCoverage()}
 	for _, s := range c.Admin.Settings() {
 		if strings.HasPrefix(s.Source, "default") && !s.RestartRequired {
 			p.Default = append(p.Default, s)

@@ -13,6 +13,7 @@ import (
 type LogLevel struct {
 	Level string   `arg:"" enum:"debug,info,reset" help:"debug, info, or reset to return to the configured level now."`
 	For   Duration `placeholder:"TIME" default:"10m" help:"How long the level lasts, up to 1d. Default: 10m."`
+	Node  string   `placeholder:"NAME" help:"Name or ID of a node of the cluster, or all. Default: the node that answers."`
 }
 
 // Execute implements Command.
@@ -20,10 +21,10 @@ func (c *LogLevel) Execute(ctx context.Context, e *Env) error {
 	var now object[admin.LogLevel]
 	var err error
 	if c.Level == "reset" {
-		err = e.API.Delete(ctx, "/log-level", nil, &now)
+		err = e.API.Delete(ctx, "/log-level", params("node", c.Node), &now)
 	} else {
 		seconds := int(min(c.For.in(time.Second), math.MaxInt32)) // an int may have 32 bits
-		err = e.API.Post(ctx, "/log-level", api.LogLevelChange{Level: c.Level, Seconds: seconds}, &now)
+		err = e.API.PostWithQuery(ctx, "/log-level", params("node", c.Node), api.LogLevelChange{Level: c.Level, Seconds: seconds}, &now)
 	}
 	switch {
 	case err != nil:

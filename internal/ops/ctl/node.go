@@ -63,12 +63,12 @@ type Storage struct {
 	Queues storageQueues `cmd:"" help:"List the RocketMQ queues that the node reads, with their offsets."`
 }
 
-type storageShow struct{}
+type storageShow struct{ nodeFlag }
 
 // Execute implements Command.
-func (*storageShow) Execute(ctx context.Context, e *Env) error {
+func (c *storageShow) Execute(ctx context.Context, e *Env) error {
 	var found object[admin.Storage]
-	if err := e.API.Get(ctx, "/storage", nil, &found); err != nil {
+	if err := e.API.Get(ctx, "/storage", params("node", c.Node), &found); err != nil {
 		return err
 	}
 	s := &found.value
@@ -103,6 +103,7 @@ func (*storageShow) Execute(ctx context.Context, e *Env) error {
 }
 
 type storageQueues struct {
+	nodeFlag
 	Topic string `arg:"" optional:"" help:"RocketMQ topic. Default: all."`
 }
 
@@ -110,7 +111,7 @@ type storageQueues struct {
 func (c *storageQueues) Execute(ctx context.Context, e *Env) error {
 	const maxQueues = 10000 // the route has no pages
 	var all []object[admin.Queue]
-	if err := e.API.Get(ctx, "/queues", params("topic", c.Topic, "limit", fmt.Sprint(maxQueues)), &all); err != nil {
+	if err := e.API.Get(ctx, "/queues", params("topic", c.Topic, "limit", fmt.Sprint(maxQueues), "node", c.Node), &all); err != nil {
 		return err
 	}
 	if len(all) == maxQueues {

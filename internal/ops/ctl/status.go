@@ -75,6 +75,7 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 
 // Stats is the stats command.
 type Stats struct {
+	nodeFlag
 	Span   string   `enum:"hour,day" default:"hour" help:"The last hour in steps of 10 seconds, or the last day in steps of a minute."`
 	Series []string `arg:"" optional:"" help:"Series to print, such as clients, received, sent, lag or memory. Default: all."`
 }
@@ -88,14 +89,14 @@ func (*Stats) Help() string {
 // Execute implements Command.
 func (c *Stats) Execute(ctx context.Context, e *Env) error {
 	var all admin.Series
-	if err := e.API.Get(ctx, "/history", params("span", c.Span), &all); err != nil {
+	if err := e.API.Get(ctx, "/history", params("span", c.Span, "node", c.Node), &all); err != nil {
 		return err
 	}
 	known, names := slices.Sorted(maps.Keys(all.Values)), c.Series
 	if len(names) == 0 {
 		names = known
 	}
-	chosen := admin.Series{Times: all.Times, Values: map[string][]float32{}}
+	chosen := admin.Series{Times: all.Times, Values: map[string][]float32{}, Coverage: all.Coverage}
 	for _, name := range names {
 		if !slices.Contains(known, name) || len(all.Values[name]) != len(all.Times) {
 			return UsageError(fmt.Sprintf("the node has no series %q\nchoose from %q", name, strings.Join(known, " ")))

@@ -91,6 +91,7 @@ func (c *topicsShow) Execute(ctx context.Context, e *Env) error {
 }
 
 type topicsTop struct {
+	nodeFlag
 	Sort  string `enum:"messages,bytes" default:"messages" help:"Sort by messages or bytes."`
 	Limit uint   `short:"n" default:"20" help:"Number of topics to show, up to 1,000."`
 }
@@ -98,11 +99,12 @@ type topicsTop struct {
 // Execute implements Command.
 func (c *topicsTop) Execute(ctx context.Context, e *Env) error {
 	var tree pageInfo // the list of the busiest topics does not say what it covers
-	if err := e.API.Get(ctx, "/topics", params("limit", "1"), &tree); err == nil {
+	if c.Node == "" && e.API.Get(ctx, "/topics", params("limit", "1"), &tree) == nil {
+		e.API.TakeNotes() // unlike the tree, the list is available for the other nodes
 		defer e.notes(tree.remarks())
 	}
 	return view[admin.Loud]{"TOPIC MSG/s BYTES/s", func(t *admin.Loud) []string {
 		return []string{t.Topic, perSecond(t.Messages), perSecond(t.Bytes)}
 	}, "The topic tree has counted no recent messages."}.printArray(ctx, e,
-		"/topics/top", params("by", c.Sort, "limit", fmt.Sprint(c.Limit)))
+		"/topics/top", params("by", c.Sort, "limit", fmt.Sprint(c.Limit), "node", c.Node))
 }

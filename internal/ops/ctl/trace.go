@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 // Trace holds the trace commands.
 type Trace struct {
 	List  traceList  `cmd:"" default:"withargs" aliases:"ls" help:"List the active traces (the default)."`
-	Start traceStart `cmd:"" help:"Trace the messages of a client or a topic on this node for a few minutes."`
+	Start traceStart `cmd:"" help:"Trace the messages of a client or a topic for a few minutes."`
 	Show  traceShow  `cmd:"" help:"Show each step of the traced messages, oldest message first."`
 	Stop  traceStop  `cmd:"" help:"Stop a trace. The messages that it has recorded are kept."`
 }
@@ -23,18 +24,24 @@ type Trace struct {
 type traces struct {
 	Rules    []object[admin.FollowRule]
 	Messages []object[admin.FollowedMessage]
+	Coverage *admin.NodeCoverage
 }
 
-func getTraces(ctx context.Context, e *Env, limit uint) (found traces, err error) {
-	err = e.API.Get(ctx, "/follow", params("limit", fmt.Sprint(limit)), &found)
+// traceNodes is embedded in the trace commands.
+type traceNodes struct {
+	Node string `placeholder:"NAME" help:"Name or ID of a node of the cluster. Default: all."`
+}
+
+func (f traceNodes) getTraces(ctx context.Context, e *Env, limit uint) (found traces, err error) {
+	err = e.API.Get(ctx, "/follow", params("limit", fmt.Sprint(limit), "node", cmp.Or(f.Node, admin.AllNodes)), &found)
 	return found, err
 }
 
-type traceList struct{}
+type traceList struct{ traceNodes }
 
 // Execute implements Command.
-func (*traceList) Execute(ctx context.Context, e *Env) error {
-	found, err := getTraces(ctx, e, 1)
+func (c *traceList) Execute(ctx context.Context, e *Env) error {
+	found, err := c.getTraces(ctx, e, 1)
 	if err != nil {
 		return err
 	}
@@ -45,6 +52,7 @@ func (*traceList) Execute(ctx context.Context, e *Env) error {
 
 // traceRule identifies a trace.
 type traceRule struct {
+	traceNodes
 	Client string `placeholder:"ID" help:"Client ID of a publisher or a subscriber."`
 	Topic  string `short:"t" aliases:"filter" placeholder:"FILTER" help:"Topic or topic filter."`
 }
@@ -75,7 +83,7 @@ func (c *traceStart) Execute(ctx context.Context, e *Env) error {
 	}
 	var rule object[admin.FollowRule]
 	body := api.FollowedBody{Client: c.Client, Filter: c.Topic, Minutes: int(c.For.in(time.Minute))}
-	if err := e.API.Post(ctx, "/follow", body, &rule); err != nil {
+	if err := e.API.PostWithQuery(ctx, "/follow", params("node", c.Node), body, &rule); err != nil {
 		return err
 	}
 	return e.report(rule, "tracing %s until %s; see rocketmqtt trace show", c.describe(), timestamp(&rule.value.Until))
@@ -88,7 +96,7 @@ func (c *traceStop) Execute(ctx context.Context, e *Env) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	found, err := getTraces(ctx, e, 1)
+	found, err := c.getTraces(ctx, e, 1)
 	if err != nil {
 		return err
 	}
@@ -98,20 +106,23 @@ func (c *traceStop) Execute(ctx context.Context, e *Env) error {
 	}) {
 		return fmt.Errorf("there is no trace of %s\nrocketmqtt trace list shows the active traces", c.describe())
 	}
+	e.API.TakeNotes() // it no longer matters which nodes lack the rule
+
 	var response json.RawMessage
-	if err := e.API.Delete(ctx, "/follow", params("client", c.Client, "filter", c.Topic), &response); err != nil {
+	if err := e.API.Delete(ctx, "/follow", params("client", c.Client, "filter", c.Topic, "node", c.Node), &response); err != nil {
 		return err
 	}
 	return e.report(response, "stopped tracing %s", c.describe())
 }
 
 type traceShow struct {
+	traceNodes
 	Limit uint `short:"n" default:"1000" help:"Show only the last N messages."`
 }
 
 // Execute implements Command.
 func (c *traceShow) Execute(ctx context.Context, e *Env) error {
-	found, err := getTraces(ctx, e, c.Limit)
+	found, err := c.getTraces(ctx, e, c.Limit)
 	if err != nil {
 		return err
 	}
@@ -121,13 +132,19 @@ func (c *traceShow) Execute(ctx context.Context, e *Env) error {
 		return view[admin.FollowedMessage]{empty: empty}.printAll(e, found.Messages)
 	}
 	var t table
-	t.add("MESSAGE", "TIME", "AFTER", "TOPIC", "STEP", "CLIENT", "QOS", "DETAILS")
+	add := func(node string, cells ...string) {
+		if found.Coverage != nil {
+			cells = slices.Insert(cells, 1, node)
+		}
+		t.add(cells...)
+	}
+	add("NODE", "MESSAGE", "TIME", "AFTER", "TOPIC", "STEP", "CLIENT", "QOS", "DETAILS")
 	for i := range found.Messages {
 		m := &found.Messages[i].value
 		for _, s := range m.Steps {
 			after := fmt.Sprintf("%.3fms", s.Time.Sub(m.Steps[0].Time).Seconds()*1000)
 			details := join("; ", s.Detail, when(s.Kind == "stored", m.Place))
-			t.add(fmt.Sprint(i+1), timestamp(&s.Time), after, m.Topic, s.Kind, s.Client, qos(s.QoS), details)
+			add(cmp.Or(s.NodeName, s.NodeID), fmt.Sprint(i+1), timestamp(&s.Time), after, m.Topic, s.Kind, s.Client, qos(s.QoS), details)
 		}
 	}
 	return e.write(t.flush())
