@@ -53,6 +53,6 @@ func (api *API) banRoutes() {
 		errors:  causes{invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: notShared},
 	}, func(ctx context.Context, in *key) (done, error) {
 		err := api.admin.LiftBan(ctx, in.Kind, in.Value)
-		return done{err == nil}, err
+		return done{Done: err == nil}, err
 	})
 }

@@ -18,13 +18,8 @@ type NamedBody struct {
 	ID string `json:"id" minLength:"1" doc:"The client ID."`
 }
 
-// done is the response to an action.
+// done is the response to an action. For a client in a cluster, it names the node that acted.
 type done struct {
-	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
-}
-
-// clientDone is the response to an action on a client. In a cluster, it names the node that acted.
-type clientDone struct {
 	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
 	admin.NodeRef
 }
@@ -88,17 +83,17 @@ func (api *API) clientRoutes() {
 		right: operator.Manage, method: http.MethodPost, path: "/client/disconnect",
 		summary: "Disconnect a client with reason code 0x98, and keep its session",
 		errors:  causes{notFound: noClient, conflict: "The client is offline, or its node could not be asked.", unavailable: mayHaveActed},
-	}, func(ctx context.Context, in *request[NamedBody]) (clientDone, error) {
+	}, func(ctx context.Context, in *request[NamedBody]) (done, error) {
 		node, err := api.admin.Cluster().Disconnect(ctx, in.Body.ID)
-		return clientDone{err == nil, node}, err
+		return done{err == nil, node}, err
 	})
 	route(api, operation{
 		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/client",
 		summary: "Disconnect a client, and delete its session and pending messages",
 		errors:  causes{notFound: noClient, conflict: "The client's node could not be asked.", unavailable: mayHaveActed},
-	}, func(ctx context.Context, in *oneClient) (clientDone, error) {
+	}, func(ctx context.Context, in *oneClient) (done, error) {
 		node, err := api.admin.Cluster().EndSession(ctx, in.ID)
-		return clientDone{err == nil, node}, err
+		return done{err == nil, node}, err
 	})
 }
