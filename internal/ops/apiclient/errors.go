@@ -50,6 +50,9 @@ func (p *Problem) remedy() string {
 		}
 		return "see --help for the values that this command takes; a node of an older version may lack one of the filters"
 	}
+
+	// What follows the end of a command's options is a user's text, such as a client ID.
+	advice, _, _ := strings.Cut(p.Hint, " -- ")
 	return strings.NewReplacer(
 		"DELETE /client?id=", "rocketmqtt sessions delete ID",
 		"GET /api/v1/bans", "rocketmqtt bans list",
@@ -60,7 +63,7 @@ func (p *Problem) remedy() string {
 		"GET /api/v1/openapi.json lists all routes", "the node may be older than this command; rocketmqtt status shows its version",
 		"/readyz", "rocketmqtt status",
 		"send the request to that node", "select that node with --console",
-	).Replace(p.Hint)
+	).Replace(advice) + p.Hint[len(advice):]
 }
 
 // decodeProblem converts the API's problem details to an error. If r holds something else, the
