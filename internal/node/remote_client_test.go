@@ -163,14 +163,14 @@ func TestOwnerOfClientIsSilent(t *testing.T) {
 		a.expectOutput("explain fleet/7/set", "UNKNOWN .*"+named, "UNKNOWN .*Node mqtt-2")
 		a.expectOutput("clients show pump", "elsewhere", "fleet/7/set", named, "!Keep alive", "<nil>$")
 		a.expectResponse("bob GET /client?id=pump", "^200", named)
-		a.expectResponse("bob GET /api/v1/client?id=nobody", "^404")
+		a.expectResponse("bob GET /api/v1/client?id=nobody", "^404", named)
 
 		// The request is repeated after the client has reconnected.
 		output := make(chan string, 1)
 		go func() { output <- a.run("clients disconnect -y pump") }()
 		expectKicked(t, device)
 		device = b.Connect("pump", mqtttest.Persistent)
-		a.expectText(testutil.Receive(t, output), "the outcome is unknown: node mqtt-1", "rocketmqtt clients show")
+		a.expectText(testutil.Receive(t, output), "the outcome is unknown: node mqtt-1", "check whether", "--console .*:9101")
 		device.Ping()
 		a.expectResponse("alice DELETE /api/v1/client?id=pump", "^503", "the outcome is unknown")
 	})
@@ -195,5 +195,53 @@ func TestOwnerOfClientCannotBeAsked(t *testing.T) {
 		device.ReadToEnd()
 		time.Sleep(time.Second)
 		a.expectOutput("sessions delete -y pump", "<nil>$")
+	})
+}
+
+func TestPollingOfflineClientsIsCheap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t)
+		a := c.nodes[0]
+		a.Connect("pump", mqtttest.Persistent).Disconnect()
+		poll := func(coverage string) {
+			time.Sleep(10 * time.Second)
+			began, asked := time.Now(), &a.admin().Cluster().Stats().Exchange.Answered
+			before := asked.Load()
+			for range 30 {
+				a.expectResponse("bob GET /api/v1/client?id=pump", `^200 .*"away"`, coverage)
+				a.expectResponse("bob GET /api/v1/client?id=nobody", "^404", coverage)
+			}
+			if took, answers := time.Since(began), asked.Load()-before; took > time.Second || answers > 24 {
+				t.Errorf("60 lookups took %v and %d answers", took, answers)
+			}
+		}
+
+		c.lost.Store(regexp.MustCompile(`"output"`))
+		poll(`mqtt-1 \S+ is not covered`)
+		a.expectOutput("clients disconnect -y pump", `is not connected.*mqtt-1 \S+ is not covered`)
+		c.lost.Store(nil)
+		poll("!cover")
+
+		// The viewer has not used up the operator's searches.
+		release := c.system.HoldSessionLog()
+		defer release()
+		device := c.nodes[1].Connect("new")
+		a.expectOutput("clients disconnect -y new", "on node mqtt-1")
+		expectKicked(t, device)
+	})
+}
+
+// The session log rejects the deletion by a node that still takes the client for offline.
+func TestSessionIsDeletedThroughNodeThatLags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t)
+		c.nodes[0].Connect("pump", mqtttest.Persistent).Disconnect()
+		time.Sleep(time.Second)
+
+		time.AfterFunc(time.Second, c.system.HoldSessionLog())
+		device := c.nodes[1].Connect("pump")
+		time.Sleep(100 * time.Millisecond)
+		c.nodes[0].expectOutput("sessions delete -y pump", "on node mqtt-1", "<nil>$")
+		expectKicked(t, device)
 	})
 }

@@ -108,3 +108,11 @@ func TestWebhookIsOperatedThroughAnyNode(t *testing.T) {
 		}
 	})
 }
+
+func TestExplainKeepsTheTextOfClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t)
+		c.nodes[1].Connect("pump").Subscribe("fleet/7/this node", 1)
+		c.nodes[0].expectOutput("explain fleet/7/set --client pump", "online on node mqtt-1", "fleet/7/this node")
+	})
+}

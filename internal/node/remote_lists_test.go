@@ -30,6 +30,7 @@ func TestClientListOfACluster(t *testing.T) {
 		n.expectOutput("clients --state offline --sort lag", "No clients", "!note")
 		n.expectOutput("clients --sort lag --node "+n.clientPage(admin.ClientQuery{}).Clients[0].NodeID, "pump-0", "!pump-[12]")
 		n.expectOutput("clients --node mqtt-9", "node not found")
+		n.expectResponse("bob GET /api/v1/clients?node=b602264676b1dde5", `^200 .*"clients":\[\],"total":0`, "No running node")
 		if c.hasCarried(`"operation":"connections"`) {
 			t.Error("another node was asked for what the store knows")
 		}
@@ -150,7 +151,7 @@ func TestBridgeFromAStandbyNode(t *testing.T) {
 	})
 }
 
-func TestWebhookKeepsItsSecretsOnItsNode(t *testing.T) {
+func TestBridgesKeepTheirSecretsOnTheirNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := memnet.Listen(t, "127.0.0.1:0")
 		server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -159,7 +160,8 @@ func TestWebhookKeepsItsSecretsOnItsNode(t *testing.T) {
 		go func() { _ = server.Serve(listener) }()
 		defer server.Close()
 
-		c := startOperatedCluster(t, fmt.Sprintf("webhook.w.url=http://%s/hush-path?hush", listener.Addr()), "webhook.w.topics=fleet/#")
+		c := startOperatedCluster(t, fmt.Sprintf("webhook.w.url=http://%s/hush-path?hush", listener.Addr()), "webhook.w.topics=fleet/#",
+			"bridge.up.address=ws://127.0.0.1:9200/hush-path", "bridge.up.topics=fleet/# out 1", "bridge.up.clientId=edge")
 		n := c.nodes[1]
 		n.Connect("device").Publish("fleet/7/state", "hush-payload", 1)
 		time.Sleep(2 * time.Minute) // until the failure is a problem that the node announces
@@ -168,6 +170,10 @@ func TestWebhookKeepsItsSecretsOnItsNode(t *testing.T) {
 		n.expectOutput("bridges", `mqtt-0 +webhook/w +disconnected.*500.*only that node`)
 		n.expectOutput("clients", `webhook/w +disconnected`)
 		n.expectResponse("alice GET /bridges", "mqtt-0", "500", "that node's own console")
+		for _, question := range []string{"fleet/7/state", "--client $bridge/webhook/w", "--client $bridge/up"} {
+			n.expectOutput("explain "+question, "CAUSE")
+		}
+		n.expectOutput("events", "<nil>$")
 		for frame := range c.frames.Range {
 			n.expectText(frame.(string), "!hush")
 		}

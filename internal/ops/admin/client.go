@@ -29,7 +29,7 @@ type Client struct {
 
 	NodeID   string        `json:"nodeId,omitempty" doc:"In a cluster, the ID of the node that the client is connected to."`
 	NodeName string        `json:"nodeName,omitempty" doc:"The name of that node, if it is known."`
-	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"Present if that node gave no answer, so that only the stored session is shown."`
+	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"Present if a node that may have the connection gave no answer, so that only the stored session is shown."`
 
 	Connection *Connection `json:"connection,omitempty" doc:"Absent if the client is offline, or if its node gave no answer."`
 	Session    *Session    `json:"session,omitempty" doc:"Present only if the session is persistent."`

@@ -132,7 +132,7 @@ type clientListing struct {
 
 	reported    map[string]clientRow // the matches that other nodes have sent, by client ID
 	unstored    int                  // the matches on other nodes that the store cannot find
-	rankedNodes map[string]bool      // the IDs of the nodes whose clients are in the ranking
+	rankedNodes map[uint64]bool      // the runs of the nodes whose clients are in the ranking
 }
 
 type clientRow struct {
@@ -279,7 +279,7 @@ func (l *clientListing) addStored() error {
 		}
 		// Without an earlier page, a client that its node has not reported cannot have been listed.
 		// It may be on its way to another node.
-		if _, isReported := l.reported[e.ID]; !isReported && (l.isFirstPage() || !l.rankedNodes[e.Node]) {
+		if _, isReported := l.reported[e.ID]; !isReported && (l.isFirstPage() || !l.rankedNodes[runNamed(e.Node)]) {
 			l.insert(clientRow{key: key, entry: *e})
 		}
 		return true
@@ -374,3 +374,13 @@ func subscriptionsOf(s *store.Session) (all []store.Subscription) {
 
 // PeerName returns the name under which operators see another node.
 func PeerName(id uint64) string { return strconv.FormatUint(id, 16) }
+
+// runNamed returns the store.RunOf for a result of PeerName, or 0 for any other text. Nodes must be
+// compared by it, because one node can have different IDs in the queues of the session log.
+func runNamed(name string) uint64 {
+	id, err := strconv.ParseUint(name, 16, 64)
+	if err != nil {
+		return 0
+	}
+	return store.RunOf(id)
+}

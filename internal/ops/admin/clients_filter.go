@@ -21,7 +21,7 @@ type ClientFilter struct {
 	User         string `query:"user" doc:"The name of the authenticated user."`
 	Address      string `query:"address" doc:"An IP address, or a network such as 10.0.0.0/8."`
 	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
-	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter."`
+	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter. The ID of a node that has stopped is not an error."`
 	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
 }
 
@@ -33,7 +33,11 @@ type clientMatcher struct {
 	states            []ClientState // the states that can match
 	network           netip.Prefix
 	others            []member // the other nodes whose clients can match
+	isNodeGone        bool     // Node is an ID, but not of a running node
 }
+
+// minNodeIDLength tells a random ID from a name such as "b1", which is also a hexadecimal number.
+const minNodeIDLength = 8
 
 func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) {
 	m = &clientMatcher{ClientFilter: *f, self: a.opts.Node}
@@ -63,9 +67,18 @@ func (m *clientMatcher) selectNodes(c *Cluster) error {
 	if m.Node == AllNodes {
 		m.Node = ""
 	}
-	nodes, err := choose(c.members(), cmp.Or(m.Node, AllNodes))
+	running := c.members()
+	nodes, err := choose(running, cmp.Or(m.Node, AllNodes))
 	if err != nil && !c.IsStandalone() {
-		return err
+		// An ID stays valid after its node has ended, because a script may wait for an empty list.
+		run := runNamed(m.Node)
+		if run == 0 || len(m.Node) < minNodeIDLength {
+			return err
+		}
+		nodes = slices.DeleteFunc(running, func(n member) bool { return store.RunOf(n.id) != run })
+		if len(nodes) == 0 {
+			nodes, m.isNodeGone = []member{{NodeRef: NodeRef{ID: m.Node}, id: run, unreachable: "it is not running"}}, true
+		}
 	}
 
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n member) bool { return n.self })
@@ -123,7 +136,7 @@ func (m *clientMatcher) matchesStored(e *ClientEntry, k *store.ClientInfo) bool 
 		return false
 	}
 	return m.allows(e.State) && allowsValue(m.User, e.User) && m.storeDecides(k.Persistent) &&
-		(m.Node == "" || slices.ContainsFunc(m.others, func(n member) bool { return n.id == k.Node })) &&
+		(m.Node == "" || slices.ContainsFunc(m.others, func(n member) bool { return store.RunOf(n.id) == store.RunOf(k.Node) })) &&
 		(m.Subscription == "" || slices.ContainsFunc(k.Filters, func(f string) bool { return m.matchesFilter(e.ID, f) }))
 }
 

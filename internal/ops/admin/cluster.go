@@ -10,6 +10,8 @@ type Cluster struct {
 	exchange *peers.Exchange // nil without Options.Channel
 	membership
 	comparer comparer
+	// The searches are separate, so that viewers cannot use up the limit of an operator's actions.
+	readSearch, actionSearch connectionSearch
 }
 
 // Cluster returns the view of all nodes.

@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/callback"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
 )
 
@@ -26,7 +28,7 @@ type remoteOperation interface {
 
 // remoteResult is the result of remote.run on its way between the nodes.
 type remoteResult[Out any] struct {
-	Value Out    `json:"value"`
+	Value *Out   `json:"value"`
 	Err   *Error `json:"error,omitempty"`
 }
 
@@ -37,10 +39,20 @@ func (op remote[In, Out]) addTo(served map[string]peers.Operation, a *Admin) {
 			return nil, err
 		}
 
-		out, err := op.run(a, ctx, in)
-		result := remoteResult[Out]{Value: out}
-		if err != nil && !errors.As(err, &result.Err) {
-			result.Err = errStoreUnavailable(err)
+		// net/http contains a panic of the same request if it comes from this node's own API.
+		var result remoteResult[Out]
+		crash := <-callback.Go(func() error {
+			out, err := op.run(a, ctx, in)
+			if err == nil {
+				result.Value = &out
+			} else if !errors.As(err, &result.Err) {
+				result.Err = errStoreUnavailable(err)
+			}
+			return nil
+		})
+		if crash != nil {
+			a.opts.Log.Error("failed to serve a request of another node", "operation", op.name, "err", crash)
+			result.Err = &Error{Kind: Unavailable, Title: "internal error", Hint: "see the log of " + a.cluster.self().describe()}
 		}
 		return result, nil
 	}}
@@ -55,19 +67,20 @@ type answer[Out any] struct {
 
 // noAnswerError means that a node gave no result. It wraps an Error of the kind Unavailable.
 type noAnswerError struct {
-	node member
-	peers.Failure
+	node         member
+	cause        string // a clause in which "it" is the node
+	mayHaveActed bool   // the operation changes something, and may have run
 }
 
 func (e *noAnswerError) Error() string { return e.Unwrap().Error() }
 
 // Unwrap returns the error that the operator sees.
 func (e *noAnswerError) Unwrap() error {
-	hint := "try again, or send the request to that node"
-	if e.node.console != "" {
-		hint += " at " + e.node.console
+	title, advice := "no answer from another node", "try again"
+	if e.mayHaveActed {
+		title, advice = "the outcome is unknown", "check whether the action has taken effect before you try again"
 	}
-	return &Error{Kind: Unavailable, Title: "no answer from another node", Detail: e.node.Label() + ": " + e.Cause, Hint: hint}
+	return &Error{Kind: Unavailable, Title: title, Detail: e.node.describe() + ": " + e.cause, Hint: advice + ", or " + e.node.redirect()}
 }
 
 // ask runs the operation on the nodes, which may include this one, and returns their answers in the
@@ -83,7 +96,7 @@ func (op remote[In, Out]) ask(ctx context.Context, c *Cluster, nodes []member, i
 		case m.self:
 			own = &answers[i]
 		case m.unreachable != "" || c.exchange == nil:
-			answers[i].err = &noAnswerError{m, peers.Failure{Cause: cmp.Or(m.unreachable, "it cannot be asked")}}
+			answers[i].err = &noAnswerError{node: m, cause: cmp.Or(m.unreachable, "it cannot be asked")}
 		default:
 			asked, ids = append(asked, &answers[i]), append(ids, m.id)
 		}
@@ -93,7 +106,7 @@ func (op remote[In, Out]) ask(ctx context.Context, c *Cluster, nodes []member, i
 	if len(ids) > 0 {
 		others.Go(func() {
 			for i, raw := range c.exchange.Ask(ctx, ids, op.name, in) {
-				asked[i].decode(raw)
+				asked[i].value, asked[i].err = op.decode(asked[i].node, raw)
 			}
 		})
 	}
@@ -104,18 +117,31 @@ func (op remote[In, Out]) ask(ctx context.Context, c *Cluster, nodes []member, i
 	return answers
 }
 
-func (a *answer[Out]) decode(raw peers.Answer) {
+func (op remote[In, Out]) decode(node member, raw peers.Answer) (out Out, _ error) {
 	var result remoteResult[Out]
-	switch {
-	case raw.Failure != nil:
-		a.err = &noAnswerError{a.node, *raw.Failure}
-	case json.Unmarshal(raw.Output, &result) != nil:
-		a.err = &noAnswerError{a.node, peers.Failure{Cause: "its answer is malformed", MayHaveRun: true}}
-	case result.Err != nil:
-		a.err = result.Err
-	default:
-		a.value = result.Value
+	failure := raw.Failure
+	if failure == nil && (json.Unmarshal(raw.Output, &result) != nil || !result.isValid()) {
+		failure = &peers.Failure{Cause: "its answer is malformed", MayHaveRun: true}
 	}
+
+	switch {
+	case failure != nil:
+		return out, &noAnswerError{node, failure.Cause, failure.MayHaveRun && !operator.Viewer.May(op.right)}
+	case result.Err != nil:
+		return out, result.Err
+	case result.Value != nil:
+		out = *result.Value
+	}
+	return out, nil
+}
+
+// isValid reports whether r has a value, or an error of a kind that operations return. Only a list
+// may be null.
+func (r *remoteResult[Out]) isValid() bool {
+	if r.Err != nil {
+		return r.Err.Kind >= Invalid && r.Err.Kind <= Unavailable
+	}
+	return r.Value != nil || reflect.TypeFor[Out]().Kind() == reflect.Slice
 }
 
 // askOne runs the operation on one node.
@@ -156,7 +182,10 @@ func cover[Out any](total int, answers []answer[Out]) (values []answer[Out], _ *
 
 		reason := a.err.Error()
 		if none, ok := errors.AsType[*noAnswerError](a.err); ok {
-			reason = none.Cause
+			reason = none.cause
+			if none.mayHaveActed {
+				reason += ", but may have acted"
+			}
 		}
 		missing = append(missing, MissingNode{NodeRef: a.node.NodeRef, Reason: reason, Console: a.node.console})
 	}

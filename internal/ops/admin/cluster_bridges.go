@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -23,16 +22,26 @@ func (a *Admin) reportBridges(ctx context.Context, _ struct{}) ([]Bridge, error)
 	return all, nil
 }
 
-// withholdContent removes what must not leave the node. A response may quote a payload, and many
-// services put a webhook's token into the path of its URL.
+// withholdContent removes what must not leave the node. A response may quote a payload.
 func (b *Bridge) withholdContent() {
 	b.Response, b.ResponseWithheld = "", b.Response != ""
+	hide := pathHider([]Bridge{*b})
+	b.Address, b.Error = hide(b.Address), hide(b.Error)
+}
 
-	_, rest, _ := strings.Cut(b.Address, "://")
-	if host, path, _ := strings.Cut(rest, "/"); path != "" {
-		hide := strings.NewReplacer(rest, host+"/...").Replace
-		b.Address, b.Error = hide(b.Address), hide(b.Error)
+// pathHider returns a function that removes the paths of the bridges' URLs from a text, because
+// many services put a token there.
+func pathHider(bridges []Bridge) func(string) string {
+	// The longest comes first, because one URL may begin with another.
+	slices.SortFunc(bridges, func(a, b Bridge) int { return cmp.Compare(len(b.Address), len(a.Address)) })
+	var pairs []string
+	for _, b := range bridges {
+		scheme, rest, _ := strings.Cut(b.Address, "://")
+		if host, path, _ := strings.Cut(rest, "/"); path != "" {
+			pairs = append(pairs, b.Address, scheme+"://"+host+"/...", rest, host+"/...")
+		}
 	}
+	return strings.NewReplacer(pairs...).Replace
 }
 
 // IsStandby reports whether the entry is from a node that leaves the bridge to another one.
@@ -95,12 +104,6 @@ func (c *Cluster) DiscardSetAside(ctx context.Context, name, filter string) (Bri
 	}
 
 	done, err := opDiscardSetAside.askOne(ctx, c, runner, discardRequest{name, filter})
-	if none, ok := errors.AsType[*noAnswerError](err); ok && none.MayHaveRun {
-		err = &Error{
-			Kind: Unavailable, Title: "the outcome is unknown", Detail: runner.describe() + ": " + none.Cause,
-			Hint: "the messages may have been discarded; GET /api/v1/bridges lists the bridges",
-		}
-	}
 	c.local.auditDiscard(ctx, name, filter, done, err)
 	return done, err
 }

@@ -3,16 +3,10 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
-
-// locateTimeout limits the search for a connection that the session log does not show. There rarely
-// is one, so a silent node must not hold up the requests for offline clients for long.
-const locateTimeout = 500 * time.Millisecond
 
 // clientRequest is the input of an operation on one client.
 type clientRequest struct {
@@ -47,26 +41,33 @@ var (
 )
 
 // followClient calls try for the nodes that may have a client's connection, until it returns true:
-// this node, the owner according to the session log, and a node that says that it has the
-// connection. The last step is needed because a client can move at any time, and because a clean
-// session gets its CONNACK before the log has its record.
-func (c *Cluster) followClient(ctx context.Context, id string, try func(member) (done bool)) {
+// this node, the owner according to the session log, and the node that the search finds. The last
+// step is needed because a client can move at any time, and because a clean session gets its
+// CONNACK before the log has its record. The result names the nodes that the search has missed.
+func (c *Cluster) followClient(ctx context.Context, id string, search *connectionSearch, try func(member) (done bool)) *NodeCoverage {
 	// JSON would turn invalid UTF-8 into the ID of a different client.
 	if try(c.self()) || c.IsStandalone() || !utf8.ValidString(id) {
-		return
+		return nil
 	}
 	if owner, known := c.ownerOf(id); known && try(owner) {
-		return
+		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
-	defer cancel()
-	for _, connected := range opLocateClient.ask(ctx, c, c.members(), clientRequest{id}) {
-		if connected.value {
-			try(connected.node)
-			return
-		}
+	node, gaps := search.find(ctx, c, id)
+	if node != nil {
+		try(*node)
 	}
+	return gaps
+}
+
+// withGaps adds the result of followClient to an error that says that the client is absent.
+func withGaps(err error, gaps *NodeCoverage) error {
+	if e, ok := errors.AsType[*Error](err); ok && gaps != nil {
+		qualified := *e
+		qualified.Detail += ". " + gaps.Note
+		return &qualified
+	}
+	return err
 }
 
 // ownerOf returns the other node that a client is connected to, according to the session log.
@@ -78,10 +79,10 @@ func (c *Cluster) ownerOf(id string) (owner member, known bool) {
 	return c.member(info.Node), true
 }
 
-// Client returns the details of a client from the node that it is connected to. If that node gives
-// no answer, the result has what the session log knows, and a Coverage with the reason.
+// Client returns the details of a client from the node that it is connected to. If a node that may
+// have it gives no answer, the result has what the session log knows, and a Coverage.
 func (c *Cluster) Client(ctx context.Context, id string) (one *Client, err error) {
-	c.followClient(ctx, id, func(node member) bool {
+	gaps := c.followClient(ctx, id, &c.readSearch, func(node member) bool {
 		answers := opShowClient.ask(ctx, c, []member{node}, clientRequest{id})
 		got := answers[0]
 		if !node.self && got.err != nil && !isAbsent(got.err) {
@@ -102,7 +103,11 @@ func (c *Cluster) Client(ctx context.Context, id string) (one *Client, err error
 		}
 		return one.Connection != nil
 	})
-	return one, err
+
+	if one != nil && gaps != nil {
+		one.Coverage = gaps
+	}
+	return one, withGaps(err, gaps)
 }
 
 // Disconnect closes a client's connection to any node, and returns that node.
@@ -125,7 +130,7 @@ func (c *Cluster) EndSession(ctx context.Context, id string) (NodeRef, error) {
 func (c *Cluster) actOnClient(ctx context.Context, id string, op remote[clientRequest, struct{}], here func() error) (NodeRef, error) {
 	var last member
 	var err error
-	c.followClient(ctx, id, func(node member) bool {
+	gaps := c.followClient(ctx, id, &c.actionSearch, func(node member) bool {
 		last = node
 		if node.self {
 			err = here()
@@ -135,16 +140,11 @@ func (c *Cluster) actOnClient(ctx context.Context, id string, op remote[clientRe
 		return !isAbsent(err)
 	})
 
-	switch none, unanswered := errors.AsType[*noAnswerError](err); {
-	case unanswered && none.MayHaveRun:
-		return NodeRef{}, &Error{
-			Kind: Unavailable, Title: "the outcome is unknown", Detail: fmt.Sprintf("%s: %s", last.describe(), none.Cause),
-			Hint: "the action may have taken effect, so check GET /client?id= before you repeat it or " + last.redirect(),
-		}
-	case unanswered:
-		return NodeRef{}, errOnOtherNode(id, last, none.Cause)
-	case err != nil || c.IsStandalone():
-		return NodeRef{}, err
+	if none, ok := errors.AsType[*noAnswerError](err); ok && !none.mayHaveActed {
+		return NodeRef{}, errOnOtherNode(id, last, none.cause)
+	}
+	if err != nil || c.IsStandalone() {
+		return NodeRef{}, withGaps(err, gaps)
 	}
 	return last.NodeRef, nil
 }

@@ -27,9 +27,9 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 	if mustSearch {
 		missing = l.searchNodes(ctx, q.After)
 	}
-	l.rankedNodes = map[string]bool{}
+	l.rankedNodes = map[uint64]bool{}
 	for _, n := range l.others {
-		l.rankedNodes[n.ID] = l.isRanking() && !slices.Contains(l.after.unrankedNodes, n.ID)
+		l.rankedNodes[runNamed(n.ID)] = l.isRanking() && !slices.Contains(l.after.unrankedNodes, n.ID)
 	}
 
 	p, err := l.list()
@@ -127,12 +127,12 @@ func (l *clientListing) askNodes(ctx context.Context, nodes []member, q connecti
 
 // ownersOf returns the other nodes that the clients are connected to.
 func (c *Cluster) ownersOf(clients []ClientEntry) (owners []member) {
-	seen := map[string]bool{}
+	seen := map[uint64]bool{}
 	for _, e := range clients {
-		if e.State != Elsewhere || seen[e.Node] {
+		if e.State != Elsewhere || seen[runNamed(e.Node)] {
 			continue
 		}
-		seen[e.Node] = true
+		seen[runNamed(e.Node)] = true
 		if id, err := strconv.ParseUint(e.Node, 16, 64); err == nil {
 			owners = append(owners, c.member(id))
 		}
@@ -141,16 +141,17 @@ func (c *Cluster) ownersOf(clients []ClientEntry) (owners []member) {
 }
 
 func (c *Cluster) nameNodes(clients []ClientEntry, owners []member) {
-	self, names := c.self(), map[string]string{}
+	self, byRun := c.self(), map[uint64]NodeRef{}
 	for _, n := range owners {
-		names[n.ID] = n.Name
+		byRun[runNamed(n.ID)] = n.NodeRef
 	}
 	for i := range clients {
 		e := &clients[i]
-		e.NodeID, e.NodeName = e.Node, names[e.Node]
+		node := byRun[runNamed(e.Node)]
 		if e.State == Online {
-			e.NodeID, e.NodeName = self.ID, self.Name
+			node = self.NodeRef
 		}
+		e.NodeID, e.NodeName = node.ID, node.Name
 	}
 }
 
@@ -179,6 +180,8 @@ func (l *clientListing) describeGaps(missing []MissingNode) (notes []string) {
 	}
 
 	switch {
+	case l.isNodeGone:
+		return []string{"No running node has the ID " + l.Node + "."}
 	case len(silent) == 0:
 	case !l.storeDecides(true):
 		return []string{"The clients of " + labels(silent) + " are not listed, because their addresses and listeners are unknown."}

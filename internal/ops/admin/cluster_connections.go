@@ -2,17 +2,9 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-)
-
-// The limits on the JSON of a list in a request and in an answer. They leave room for the other
-// fields within the limits of package peers.
-const (
-	maxAskedListBytes    = 128 << 10
-	maxAnsweredListBytes = 768 << 10
 )
 
 // connectionQuery selects connections of one node. The fields are as in ClientQuery.
@@ -88,20 +80,4 @@ func (c *Cluster) CountConnections(ctx context.Context, user, address string) (c
 		count += a.value.Matches
 	}
 	return count, coverage, err
-}
-
-// firstThatFit returns the first item, and the following ones up to a size of their JSON.
-func firstThatFit[T any](items []T, bytes int) []T {
-	for i := range items {
-		bytes -= jsonSize(&items[i]) + len(",")
-		if bytes < 0 && i > 0 {
-			return items[:i]
-		}
-	}
-	return items
-}
-
-func jsonSize(v any) int {
-	text, _ := json.Marshal(v) // Sending the value reports the error.
-	return len(text)
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -21,13 +22,19 @@ var (
 	opEvidence = remote[explainRequest, evidence]{
 		name: "explain.evidence", right: operator.View,
 		run: func(a *Admin, _ context.Context, in explainRequest) (evidence, error) {
-			return a.newExplainer(in).collectEvidence(), nil
+			own := a.newExplainer(in).collectEvidence()
+			own.Findings.rewrite(pathHider(a.Bridges()))
+			return own, nil
 		},
 	}
 	opExplain = remote[explainRequest, Explanation]{
 		name: "explain", right: operator.View,
-		run: func(a *Admin, _ context.Context, in explainRequest) (Explanation, error) {
-			return *a.newExplainer(in).run(), nil
+		run: func(a *Admin, ctx context.Context, in explainRequest) (Explanation, error) {
+			out := a.newExplainer(in).run()
+			if operator.CallerOf(ctx).Via != "" {
+				out.rewrite(pathHider(a.Bridges()))
+			}
+			return *out, nil
 		},
 	}
 )
@@ -50,8 +57,7 @@ func (c *Cluster) Explain(ctx context.Context, name, client string) (*Explanatio
 	question := explainRequest{Topic: name, Client: client}
 	answers := opEvidence.ask(ctx, c, nodes, question)
 	explainOn := func(i int) (Explanation, error) {
-		question.Others = evidenceWithout(answers, i)
-		return opExplain.askOne(ctx, c, answers[i].node, question)
+		return opExplain.askOne(ctx, c, answers[i].node, question.withEvidence(answers, i))
 	}
 
 	const self = 0 // see Cluster.members
@@ -63,7 +69,6 @@ func (c *Cluster) Explain(ctx context.Context, name, client string) (*Explanatio
 	}
 
 	out.NodeRef = answers[checker].node.NodeRef
-	out.rewrite(question.namer(out.NodeRef))
 	_, out.Coverage = cover(len(answers), answers)
 	if note := strings.TrimSuffix(out.Coverage.Note, "."); note != "" {
 		out.Unknown = strings.TrimPrefix(out.Unknown+". "+note, ". ")
@@ -71,28 +76,25 @@ func (c *Cluster) Explain(ctx context.Context, name, client string) (*Explanatio
 	return &out, err
 }
 
-// evidenceWithout returns the evidence of all nodes that have answered, except for one.
-func evidenceWithout(answers []answer[evidence], except int) (others []evidence) {
-	for i, a := range answers {
-		if i != except && a.err == nil {
-			a.value.Node = a.node.NodeRef
-			others = append(others, a.value)
-		}
-	}
-	return others
-}
+var errEvidenceTooLarge = errors.New("its findings did not fit into the request to the client's node")
 
-// namer returns a function that replaces "this node" in a node's findings with its name. Findings
-// quote problems and reasons that were written for that node's own log.
-func (q *explainRequest) namer(node NodeRef) func(string) string {
-	const phrase = "this node"
-	var pairs []string
-	for _, verbatim := range []string{q.Topic, q.Client} {
-		if strings.Contains(verbatim, phrase) {
-			pairs = append(pairs, verbatim, verbatim)
+// withEvidence returns the question for the checker, with the evidence of the other nodes. An
+// answer that does not fit gets an error, so that its node is named as not covered.
+func (q explainRequest) withEvidence(answers []answer[evidence], checker int) explainRequest {
+	room := maxAskedListBytes - jsonSize(q)
+	for i, a := range answers {
+		if i == checker || a.err != nil {
+			continue
+		}
+
+		a.value.Node = a.node.NodeRef
+		if size := jsonSize(a.value); size <= room || answers[checker].node.self {
+			q.Others, room = append(q.Others, a.value), room-size
+		} else {
+			answers[i].err = errEvidenceTooLarge
 		}
 	}
-	return strings.NewReplacer(append(pairs, phrase, node.describe())...).Replace
+	return q
 }
 
 // rewrite changes every text of the explanation.

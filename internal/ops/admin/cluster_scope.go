@@ -2,12 +2,9 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
 // Selectable returns the nodes that a selector can name, beginning with this one.
@@ -74,25 +71,4 @@ func (c *Cluster) auditMissing(ctx context.Context, action, about string, covera
 	} else if coverage != nil && len(coverage.Missing) > 0 {
 		c.local.audit(ctx, action, about, errors.New(coverage.Note))
 	}
-}
-
-// maxListBytes leaves a quarter of an answer for what surrounds a list.
-const maxListBytes = 768 << 10
-
-// countFitting returns how many of the first items fit into the answer to a request. There is no
-// limit unless the request comes from another node.
-func countFitting[T any](ctx context.Context, items []T) int {
-	if operator.CallerOf(ctx).Via == "" {
-		return len(items)
-	}
-
-	size := 0
-	for i := range items {
-		text, _ := json.Marshal(&items[i]) // an error recurs when the answer is encoded
-		size += len(text) + len(",")
-		if size > maxListBytes {
-			return i
-		}
-	}
-	return len(items)
 }

@@ -120,6 +120,17 @@ func (e *explainer) stop(cause, remedy string) bool {
 	return false
 }
 
+// stopAtProblem is like stop. It names the node, because a problem calls it "this node".
+func (e *explainer) stopAtProblem(p Problem) bool { return e.stop(attribute(e.self, p.Text), p.Hint) }
+
+// here names the node that runs the checks, which may not be the one that the operator has asked.
+func (e *explainer) here() string {
+	if e.self == (NodeRef{}) {
+		return "this node"
+	}
+	return e.self.describe()
+}
+
 // unknown records something that this node cannot check.
 func (e *explainer) unknown(text string) {
 	if e.out.Unknown != "" {
@@ -190,5 +201,5 @@ func (e *explainer) checkStore() bool {
 		return true
 	}
 	p := health.Of(err, Problem{Hint: runDoctor})
-	return e.stop("this node is not accepting messages: "+p.Text, p.Hint)
+	return e.stop(e.here()+" is not accepting messages: "+p.Text, p.Hint)
 }

@@ -41,8 +41,8 @@ func (e *explainer) checkBacklog() bool {
 	}
 	// With a large window, a stuck client is sent messages for a long time before any has to wait.
 	if acked, ok := e.countAcknowledgments(); ok && acked == 0 {
-		e.unknown(fmt.Sprintf("the client acknowledged no message in the last %s, so this node cannot tell whether they arrive; "+
-			"delivery pauses at %d unacknowledged messages", seconds(observeTime), c.Window))
+		e.unknown(fmt.Sprintf("the client acknowledged no message in the last %s, so %s cannot tell whether they arrive; "+
+			"delivery pauses at %d unacknowledged messages", seconds(observeTime), e.here(), c.Window))
 	}
 	return true
 }
@@ -79,7 +79,7 @@ func (e *explainer) explainFullWindow(c *Connection) bool {
 	return e.stop(
 		fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d): it acknowledged none in the last %s",
 			c.Unacknowledged, seconds(observeTime)),
-		"this node cannot tell whether the client is slow, asleep or stuck: check that its program is running and sends PUBACK")
+		e.here()+" cannot tell whether the client is slow, asleep or stuck: check that its program is running and sends PUBACK")
 }
 
 // countAcknowledgments watches the client, and returns how many deliveries it has completed.

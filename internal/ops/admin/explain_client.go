@@ -25,7 +25,7 @@ func (e *explainer) checkClient() bool {
 	// A client that keeps trying to connect here is unlikely to be connected to another node.
 	if one.State == Elsewhere && (e.a.opts.Ready() != nil || e.a.opts.History.refusals.isLasting(refusedConnect, e.id, e.now)) {
 		return e.explainWithoutStore(
-			"the client was last known to be on " + one.Node().describe() + ", but the view of this node may be out of date")
+			"the client was last known to be on " + one.Node().describe() + ", but the view of " + e.here() + " may be out of date")
 	}
 	e.client = one
 	kept := "its session ends when it disconnects"
@@ -34,8 +34,8 @@ func (e *explainer) checkClient() bool {
 	}
 	switch one.State {
 	case Online:
-		e.step("client", "online on this node since %s, from %s; %s",
-			one.Connection.Since.Format(timeFormat), one.Connection.Address, kept)
+		e.step("client", "online on %s since %s, from %s; %s",
+			e.here(), one.Connection.Since.Format(timeFormat), one.Connection.Address, kept)
 	case Elsewhere:
 		e.step("client", "online on %s; %s", one.Node().describe(), kept)
 	default:
@@ -103,7 +103,7 @@ func (e *explainer) explainAbsence() bool {
 	case ev == nil && e.a.opts.Peers == nil && e.a.opts.History.events.hasAllEvents():
 		return e.stop("no client with this ID has connected since the node started"+e.unnamedRefusals(), check)
 	case ev == nil:
-		kept := "this node keeps only its own recent events"
+		kept := e.here() + " keeps only its own recent events"
 		if len(e.question.Others) > 0 {
 			kept = "the nodes keep only their recent events"
 		}

@@ -59,7 +59,7 @@ type sighting struct {
 
 // collectEvidence returns this node's evidence. It reads the log only if messages are waiting.
 func (e *explainer) collectEvidence() (own evidence) {
-	if e.topic != "" && !e.checkTopic() {
+	if e.topic+e.id == "" || (e.topic != "" && !e.checkTopic()) {
 		return own
 	}
 	e.out = &own.Findings // without the steps of checkTopic, which are the same on every node
@@ -79,14 +79,10 @@ func (e *explainer) collectEvidence() (own evidence) {
 		e.checkConsumerSession()
 	}
 
-	name := e.question.namer(e.self)
-	own.Findings.rewrite(name)
-	own.Unnamed = name(own.Unnamed)
 	for _, ev := range events {
 		if ev != nil {
 			own.Events = append(own.Events, evidenceEvent{
-				Last: ev.last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code,
-				Reason: name(ev.Reason), Hint: name(ev.Hint),
+				Last: ev.last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
 				Topic: ev.details.topic, Filter: ev.details.filter, Rule: ev.details.rule, FirstLevel: ev.details.firstLevel,
 			})
 		}
@@ -162,9 +158,9 @@ func (e *explainer) checkOtherNodes() bool {
 	return true
 }
 
-// attribute adds the node to a finding that does not name it yet.
+// attribute adds the node of a cluster to a finding that does not name it yet.
 func attribute(node NodeRef, finding string) string {
-	if strings.Contains(finding, node.describe()) {
+	if node == (NodeRef{}) || strings.Contains(finding, node.describe()) {
 		return finding
 	}
 	return "on " + node.describe() + ", " + finding

@@ -154,8 +154,8 @@ func (e *explainer) checkSpelling() bool {
 			continue
 		}
 		if similar := e.a.SimilarTopics(f.Filter, maxSuggestions); len(similar) > 0 {
-			e.step("filter", "this node has seen no message on %q, but messages are published to %s",
-				f.Filter, describeSimilar(f.Filter, similar))
+			e.step("filter", "%s has seen no message on %q, but messages are published to %s",
+				e.here(), f.Filter, describeSimilar(f.Filter, similar))
 		}
 		scans++
 		if scans == maxScans {

@@ -18,7 +18,7 @@ func (e *explainer) checkUser(owner string) bool {
 		name = cmp.Or(last.User, owner)
 	}
 	if !o.Users.Ready() {
-		const unavailable = "the list of users is unavailable, because this node has not read it yet"
+		unavailable := "the list of users is unavailable, because " + e.here() + " has not read it yet"
 		if last != nil && last.Code == mqtt.ServerUnavailable.String() {
 			return e.stop(fmt.Sprintf("the client was refused %s: %s", e.when(last), unavailable), readUsersRemedy)
 		}

@@ -39,8 +39,7 @@ func (e *explainer) checkReads() bool {
 	if len(all) == 0 {
 		return true
 	}
-	p := describeReads(all, e.now)
-	return e.stop(p.Text, p.Hint)
+	return e.stopAtProblem(describeReads(all, e.now))
 }
 
 // checkWaits looks for messages that have waited too long. It considers the client and its groups
@@ -61,8 +60,7 @@ func (e *explainer) checkWaits() bool {
 			break
 		}
 		if own := e.narrow(ws, t); own != nil {
-			p := e.a.describeWait(own, e.now)
-			return e.stop(p.Text, p.Hint)
+			return e.stopAtProblem(e.a.describeWait(own, e.now))
 		}
 		e.step("delivery", "the latest messages on this topic are not affected, but %s", e.a.describeWait(t, e.now).Text)
 	}
