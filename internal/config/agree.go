@@ -1,18 +1,20 @@
 package config
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 )
 
 // mustAgree marks a key that needs the same value on all nodes of a cluster, because it governs the
-// state that they share, the meaning of a topic, or who may use a topic. A difference is a problem
-// until someone removes it, so do not mark a key that only concerns a node's machine or its own
-// connections. The value is sent to the other nodes, so it must not be a secret.
+// state that they share, the meaning of a topic, or who may connect and use a topic. A difference
+// is a problem until someone removes it, so do not mark a key that only concerns a node's machine
+// or its capacity. The value is sent to the other nodes, so it must not be a secret.
 //
 // Nodes of different releases compare these values as text, so their format must not change.
 func mustAgree(k *Key) { k.MustAgree = true }
@@ -34,6 +36,22 @@ func hasPredefinedListener(c *Config) bool {
 	return slices.ContainsFunc(c.AllListeners(), (*Listener).IsPredefined)
 }
 
+// comparedIfPredefined exempts the nodes on which no predefined listener uses a key.
+func comparedIfPredefined(uses func(*Listener) bool) option {
+	return comparedIf(func(c *Config) bool {
+		return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.IsPredefined() && uses(l) })
+	})
+}
+
+// comparedIfEnabled exempts the nodes on which a named listener is off.
+func comparedIfEnabled(name string) option {
+	return comparedIf(func(c *Config) bool { return c.Listener(name) != nil })
+}
+
+func usesTLS(l *Listener) bool { return l.TLS.Enabled }
+
+func usesTokens(l *Listener) bool { return slices.Contains(l.Methods, auth.LoginToken) }
+
 // SharedValues returns the values that must agree, by key, for a node that started with one
 // configuration and has last reloaded another. The values of the aclFile keys are empty, because
 // only the node knows which rules it has loaded.
@@ -50,10 +68,9 @@ func SharedValues(started, reloaded *Config) map[string]string {
 		k.addSharedValue(values, inEffect(k.Reloadable))
 	}
 	for _, s := range sections() {
-		c := inEffect(s.reloadable)
-		for _, name := range s.names(c) {
+		for _, name := range s.names(inEffect(s.reloadable)) {
 			for _, k := range s.keys(name) {
-				k.addSharedValue(values, c)
+				k.addSharedValue(values, inEffect(s.reloadable || k.Reloadable))
 			}
 		}
 	}
@@ -79,6 +96,14 @@ func joinSet(entries []string, separator string) string {
 	slices.Sort(entries)
 	return strings.Join(slices.Compact(entries), separator)
 }
+
+// withoutAnonymous omits the method that is compared as allowAnonymous.
+func withoutAnonymous(methods string) string {
+	return strings.Join(withAnonymous(strings.Split(methods, ","), false), ",")
+}
+
+// certificateField spells out the default of certificateUser.
+func certificateField(value string) string { return cmp.Or(value, auth.CommonName) }
 
 // noRules omits the path of an ACL file; see SharedValues.
 func noRules(string) string { return "" }

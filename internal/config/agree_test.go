@@ -29,7 +29,8 @@ func TestSharedValues(t *testing.T) {
 	for _, c := range []struct{ a, b, want string }{
 		{"", "nodeTimeout=20s|queueFailover=never", "nodeTimeout queueFailover"},
 		{"", "queueFailover=10000ms|maxRetainedBytes=1024m|p2p=yes", ""},
-		{"memoryLimit=128MB", "memoryLimit=8GB|mqttPort=1|dataDir=x|localAddress=n|maxConn=5|logLevel=warn|drainTime=1m", ""},
+		{"memoryLimit=128MB", "memoryLimit=8GB", "maxPacketSizeInByte"},
+		{"memoryLimit=1GB", "memoryLimit=8GB|mqttPort=1|dataDir=x|localAddress=n|maxConn=5|logLevel=warn|drainTime=1m", ""},
 		{"orderedGroups=a,b|showPublishersTo=u,v", "orderedGroups=b, a,b|showPublishersTo=v,u", ""},
 		{"staticFirstTopics=a,b|replacedBrokers=a:c;b:c", "staticFirstTopics=b/x,a|replacedBrokers=b:c,a:c", ""},
 		{"staticFirstTopics=a", "", "staticFirstTopics"},
@@ -50,6 +51,50 @@ func TestSharedValues(t *testing.T) {
 	}
 }
 
+func TestAdmissionIsCompared(t *testing.T) {
+	const (
+		file    = "passwordFile=p|"
+		named   = file + "listener.x.port=1|"
+		backEnd = "mqttPort=off|mqttWsPort=off|listener.backend.port=1|"
+		tls     = file + "enableTlsServer=true|sslServerCertFile=c|sslServerKeyFile=k|sslCaCertFile=ca|"
+	)
+	for _, c := range []struct{ a, b, want string }{
+		{file, file + "allowAnonymous=true|bindClientId=equal", "allowAnonymous bindClientId"},
+		{file + "login=file,users,anonymous", "passwordFile=other|allowAnonymous=true", ""},
+		{file, "jwtSecretFile=s|jwtClaims=aud=a", "login"},
+		{"jwtSecretFile=s|jwtClaims=aud=a", "jwtSecretFile=t|jwtUserClaim=name", "jwtClaims jwtUserClaim"},
+		{file, file + "mqttWsLogin=anonymous", "mqttWsLogin"},
+		{file + "mqttWsPort=off", file + "mqttWsLogin=anonymous", ""},
+		{tls, tls + "needClientAuth=true", "needClientAuth"},
+		{file, tls + "needClientAuth=true", ""},
+		{tls + "login=file,users,certificate", tls + "certificateUser=commonName", ""},
+		{tls + "certificateUser=subject", tls + "certificateUser=commonName", "certificateUser"},
+		{named, named + "listener.x.allowAnonymous=true", "listener.x.allowAnonymous"},
+		{named, named + "listener.x.login=file|listener.x.bindClientId=equal", "listener.x.bindClientId listener.x.login"},
+		{named + "bindClientId=equal", backEnd + "allowAnonymous=true", ""},
+		{backEnd + file, backEnd + file + "allowAnonymous=true", "listener.backend.allowAnonymous"},
+		{backEnd, backEnd + "listener.backend.trustUsername=true", "listener.backend.trustUsername"},
+	} {
+		a, b := loadShared(t, c.a), loadShared(t, c.b)
+		if got := differingKeys(SharedValues(a, a), SharedValues(b, b)); got != c.want {
+			t.Errorf("%q and %q differ in %q, want %q", c.a, c.b, got, c.want)
+		}
+	}
+}
+
+func TestReloadedListenerIsCompared(t *testing.T) {
+	const listener = "listener.x.port=1|listener.x.certFile=c|listener.x.keyFile=k|listener.x.caFile=ca|"
+	started := loadShared(t, listener)
+	for settings, want := range map[string]string{
+		listener + "listener.x.requireCertificate=true|listener.x.trustUsername=true": "listener.x.requireCertificate",
+		"": "",
+	} {
+		if got := differingKeys(SharedValues(started, started), SharedValues(started, loadShared(t, settings))); got != want {
+			t.Errorf("reloading %q changed %q, want %q", settings, got, want)
+		}
+	}
+}
+
 func TestSharedValuesAreInEffect(t *testing.T) {
 	started, reloaded := loadShared(t, ""), loadShared(t, "nodeTimeout=20s|webhook.w.format=raw|listener.new.port=1")
 	before, after := SharedValues(started, started), SharedValues(started, reloaded)
@@ -60,7 +105,7 @@ func TestSharedValuesAreInEffect(t *testing.T) {
 
 func TestSecretsAreNotShared(t *testing.T) {
 	// Some services take a token as the user name.
-	credential := regexp.MustCompile(`(?i)password|secret|token|username|accessKey|keyFile`)
+	credential := regexp.MustCompile(`(?i)password|secret|token|\busername|accessKey|keyFile`)
 	for _, k := range documentedKeys() {
 		switch {
 		case !k.MustAgree:

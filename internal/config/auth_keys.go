@@ -18,7 +18,7 @@ func authKeys() []Key {
 			"Authentication methods, in the order in which they are tried. The first method that recognizes the client decides. "+
 				"Default: every method that is configured, in the order in which the allowed values are listed. "+
 				"users stands for the users that are managed through the API, and is part of the default if passwordFile is set. "+
-				"See docs/guides/security.md."),
+				"See docs/guides/security.md.", mustAgreeAs(withoutAnonymous), comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "passwordFile", "", files(), func(c *Config) *string { return &c.Auth.PasswordFile },
 			"File of client user names and password hashes, in the format of mosquitto's password_file. "+
 				"Edit it with rocketmqtt passwd FILE USER. Changes take effect within a second. "+
@@ -38,15 +38,18 @@ func authKeys() []Key {
 		key(ServiceConf, "jwtIn", TokenInPassword, oneOf(TokenInPassword, TokenInUsername), func(c *Config) *string { return &c.JWT.In },
 			"The CONNECT field in which clients send the token."),
 		key(ServiceConf, "jwtUserClaim", "sub", texts(), func(c *Config) *string { return &c.JWT.UserClaim },
-			"Token claim that holds the user name, as a string or a number. Use dots to select a nested claim."),
+			"Token claim that holds the user name, as a string or a number. Use dots to select a nested claim.",
+			mustAgree, comparedIfPredefined(usesTokens)),
 		key(ServiceConf, "jwtClaims", "", claims(), func(c *Config) *[]string { return &c.JWT.Claims },
 			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
 				"If the token's claim is a list or a scope, it must contain the given value. "+
-				"${clientid} and ${username} stand for the values that the client sends."),
+				"${clientid} and ${username} stand for the values that the client sends.",
+			mustAgreeAs(unordered(",")), comparedIfPredefined(usesTokens)),
 		key(ServiceConf, "certificateUser", "", certificateUsers(), func(c *Config) *string { return &c.Auth.CertUser },
 			"Field of a client certificate that is used as the user name: commonName, the whole subject, "+
 				"or the first subject alternative name of the given type. "+
-				"If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName."),
+				"If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName.",
+			mustAgreeAs(certificateField), comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Auth.Username },
 			"User name for signature authentication.", java, keepSpaces,
 			differs("requires a client to authenticate before any other packet is processed; a session belongs to the user "+
@@ -57,11 +60,12 @@ func authKeys() []Key {
 			"Ties the client ID to the authenticated user. With equal, the ID must be the user name. "+
 				"With prefix, it must be the user name or user:anything. "+
 				"With replace, the user name becomes the client ID, like mosquitto's use_username_as_clientid. "+
-				"Unless this is off, anonymous clients must send an empty client ID."),
+				"Unless this is off, anonymous clients must send an empty client ID.", mustAgree, comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "allowAnonymous", "", bools(), func(c *Config) *bool { return &c.Auth.AllowAnonymous },
 			"Accept clients without authentication. If an authentication method is also configured, "+
 				"this applies only to clients that send neither a user name nor a password. "+
-				"Default: such clients are accepted only from this machine, and only if no method is configured."),
+				"Default: such clients are accepted only from this machine, and only if no method is configured.",
+			mustAgree, comparedIf(hasPredefinedListener)),
 	}
 }
 

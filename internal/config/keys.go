@@ -58,7 +58,8 @@ func listenKeys() []Key {
 				"is added to the file."),
 		key(ConnectConf, "needClientAuth", "false", bools(), func(c *Config) *bool { return &c.TLS.RequireClientCert },
 			"Require TLS clients to present a certificate issued by a CA in sslCaCertFile.", java,
-			differs("takes effect; the Java proxy's main branch cannot read it from a conf file"), reloadable),
+			differs("takes effect; the Java proxy's main branch cannot read it from a conf file"), reloadable,
+			mustAgree, comparedIfPredefined(usesTLS)),
 		key(ConnectConf, "tlsRsaKeyExchange", "false", bools(), func(c *Config) *bool { return &c.TLS.RSAKeyExchange },
 			"Also offer cipher suites with RSA key exchange, for old modems that support nothing else. "+
 				"They lack forward secrecy, so anyone who obtains the private key can decrypt the recorded traffic of such "+
@@ -96,7 +97,7 @@ func connectionKeys() []Key {
 				"0x95. Default: about 1% of memoryLimit, from 1MB to 4032KB, which is the most that RocketMQ accepts. "+
 				"The Java proxy's default is 65536.", java, javaDefault("65536"),
 			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
-				"the Java proxy leaves the connection open but stops responding")),
+				"the Java proxy leaves the connection open but stops responding"), mustAgree),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },
 			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets. "+
 				"A burst of QoS 0 messages may exceed it by 4 MB if the client keeps up.", java,

@@ -110,7 +110,7 @@ func tlsFields(s instance[Listener]) []Key {
 			"Certificate revocation lists in PEM or DER format, signed by this listener's CAs."),
 		field(s, "requireCertificate", "false", bools(), func(l *Listener) *bool { return &l.TLS.RequireClientCert },
 			"Require clients to present a certificate issued by one of this listener's CAs. Without TLS, require one that a "+
-				"load balancer has verified; see proxyProtocolCertificates.", reloadable),
+				"load balancer has verified; see proxyProtocolCertificates.", reloadable, mustAgree, comparedIfEnabled(s.name)),
 		field(s, "tlsMinVersion", "1.2", oneOf("1.0", "1.1", "1.2", "1.3"), func(l *Listener) *string { return &l.TLS.MinVersion },
 			"Oldest TLS version that clients may use.", reloadable),
 		field(s, "ciphers", "", cipherLists(), func(l *Listener) *[]string { return &l.TLS.Ciphers },
@@ -120,22 +120,24 @@ func tlsFields(s instance[Listener]) []Key {
 }
 
 func accessFields(s instance[Listener]) []Key {
+	ifEnabled := comparedIfEnabled(s.name)
 	return []Key{
 		field(s, "login", "", methodLists(), func(l *Listener) *[]string { return &l.Methods },
 			"Authentication methods. Default: file if the listener has its own passwordFile, certificate if it has its own "+
-				"certificateUser, and the global methods if it has neither."),
+				"certificateUser, and the global methods if it has neither.", mustAgreeAs(withoutAnonymous), ifEnabled),
 		field(s, "passwordFile", "", files(), func(l *Listener) *string { return &l.PasswordFile }, "Overrides passwordFile."),
 		field(s, "certificateUser", "", certificateUsers(), func(l *Listener) *string { return &l.CertUser },
-			"Overrides certificateUser."),
+			"Overrides certificateUser.", mustAgreeAs(certificateField), ifEnabled),
 		field(s, "allowAnonymous", "", bools(), func(l *Listener) *bool { return &l.AllowAnonymous },
-			"Accept clients without authentication. Default: allowAnonymous if the listener uses the global methods, otherwise false."),
+			"Accept clients without authentication. Default: allowAnonymous if the listener uses the global methods, otherwise false.",
+			mustAgree, ifEnabled),
 		field(s, "trustUsername", "false", bools(), func(l *Listener) *bool { return &l.TrustUsername },
 			"If anonymous is the only method, accept the user name that a client sends without checking it, as mosquitto does "+
-				"without a password file. Any client can then use any user's permissions and sessions."),
-		field(s, "bindClientId", "", bindings(), func(l *Listener) *string { return &l.BindClientID }, "Overrides bindClientId."),
+				"without a password file. Any client can then use any user's permissions and sessions.", mustAgree, ifEnabled),
+		field(s, "bindClientId", "", bindings(), func(l *Listener) *string { return &l.BindClientID }, "Overrides bindClientId.",
+			mustAgree, ifEnabled),
 		field(s, "aclFile", "", files(), func(l *Listener) *string { return &l.ACLFile },
-			"Overrides aclFile. off means that no file restricts this listener's clients.",
-			mustAgreeAs(noRules), comparedIf(func(c *Config) bool { return c.Listener(s.name) != nil })),
+			"Overrides aclFile. off means that no file restricts this listener's clients.", mustAgreeAs(noRules), ifEnabled),
 	}
 }
 
