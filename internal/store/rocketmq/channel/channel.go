@@ -23,8 +23,8 @@ import (
 const (
 	// tag marks the frames in the topic.
 	tag = "MQTT_SYS_NODES"
-	// brokerTimeout is how long a frame waits for one broker if there is another. An operator is
-	// waiting, and the worst result of moving on too early is a duplicate.
+	// brokerTimeout is the least that a frame waits for one broker if there is another. An operator
+	// is waiting, and the worst result of moving on too early is a duplicate.
 	brokerTimeout = 200 * time.Millisecond
 )
 
@@ -45,6 +45,7 @@ type Channel struct {
 	cluster *cluster.Cluster
 	notes   *notes.Topic
 	receive atomic.Pointer[func([]byte) bool]
+	latency atomic.Int64 // of the last successful write, in nanoseconds
 
 	tried     <-chan struct{} // closed when the first attempt to listen has ended
 	markTried func()          // idempotent
@@ -86,7 +87,8 @@ func (c *Channel) Send(ctx context.Context, frame []byte) error {
 
 	queues, err := c.chooseQueues()
 	for i, q := range queues {
-		timeout := brokerTimeout
+		// If all brokers are slow, a fixed timeout would store every frame on each of them.
+		timeout := max(brokerTimeout, 2*time.Duration(c.latency.Load()))
 		if i == len(queues)-1 {
 			timeout = cluster.MaxWriteTimeout
 		}
@@ -129,7 +131,12 @@ func (c *Channel) chooseQueues() ([]*queue, error) {
 func (c *Channel) write(ctx context.Context, q *queue, frame []byte, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
+	began := time.Now()
 	_, err := c.notes.Write(ctx, q.Queue, tag, frame)
+	if err == nil {
+		c.latency.Store(int64(time.Since(began)))
+	}
 	c.noteWrite(q, err)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -63,6 +64,11 @@ func TestFramesBypassABadBroker(t *testing.T) {
 		"full":    func(w world) { w.Broker("a").FillDisk() },
 		"stopped": func(w world) { w.Remove("a") },
 		"hanging": func(w world) { w.intercept(func(broker string, _ *remotingtest.Request) bool { return broker == "a" }) },
+		"no Pub":  func(w world) { w.deny("a", testkit.CodeSend) },
+		"no Sub": func(w world) {
+			w.deny("a", testkit.CodePull)
+			pass(30 * time.Second)
+		},
 		"read-only": func(w world) {
 			w.SetDrained("a", true)
 			pass(6 * time.Second)
@@ -79,6 +85,27 @@ func TestFramesBypassABadBroker(t *testing.T) {
 			testutil.Must(t, one.Err())
 			if took := time.Since(began); took >= 250*time.Millisecond {
 				t.Errorf("the frames took %v", took)
+			}
+		})
+	}
+}
+
+func TestSlowBrokersDoNotMultiplyFrames(t *testing.T) {
+	for _, delay := range []time.Duration{250 * time.Millisecond, time.Second} {
+		testutil.Simulate(t, delay.String(), func(t *testing.T) {
+			w := newWorld(t)
+			n := w.start()
+			w.intercept(func(_ string, r *remotingtest.Request) bool {
+				if r.Code == testkit.CodeSend {
+					time.Sleep(delay)
+				}
+				return false
+			})
+
+			for _, want := range []string{"x x", "x", "x", "x", "x"} {
+				testutil.Must(t, n.Send(t.Context(), []byte("x")))
+				pass(5 * time.Second)
+				n.expect(want)
 			}
 		})
 	}

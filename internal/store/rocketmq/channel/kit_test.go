@@ -51,6 +51,17 @@ func (w world) intercept(hook func(broker string, r *remotingtest.Request) bool)
 	return n
 }
 
+// deny makes one broker refuse one kind of request about the topic.
+func (w world) deny(broker string, code int32) {
+	w.intercept(func(name string, r *remotingtest.Request) bool {
+		refused := name == broker && r.Code == code
+		if refused {
+			r.Reply(remoting.CodeNoPermission, denied, nil, nil)
+		}
+		return refused
+	})
+}
+
 func isAboutTopic(r *remotingtest.Request) bool {
 	return cmp.Or(r.Fields["topic"], r.Fields["b"]) == topic
 }
