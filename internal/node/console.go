@@ -203,9 +203,9 @@ func (n *Node) deactivateConsole() {
 }
 
 // leaveCluster stops answering the other nodes. It must be called before the store is closed.
-func (n *Node) leaveCluster() {
+func (n *Node) leaveCluster(ctx context.Context) {
 	if c := n.console.cluster.Load(); c != nil {
-		c.Close()
+		c.Close(ctx)
 	}
 }
 

@@ -38,7 +38,7 @@ func (n *Node) stopServing() error {
 	n.program.stop(early)
 	clientsErr := n.closeClients(early)
 	n.closeEvents(early)
-	n.leaveCluster()
+	n.leaveCluster(early)
 	closed := n.closeStore(time.Until(until))
 	if n.client != nil {
 		n.client.Close()

@@ -162,7 +162,7 @@ func New(o Options) *Admin {
 // Close stops all topic watches, requests and purges. It must be called before the router and the
 // store are closed.
 func (a *Admin) Close() {
-	a.cluster.Close()
+	a.cluster.Close(context.Background())
 	a.BeginStop()
 }
 

@@ -1,6 +1,10 @@
 package admin
 
-import "github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
+import (
+	"context"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
+)
 
 // Cluster answers for all nodes, by running the methods of Admin on the nodes that know the answer.
 // A standalone broker is a cluster of one, whose results have no NodeCoverage. Cluster is safe for
@@ -31,7 +35,7 @@ func (c *Cluster) start(a *Admin) {
 		op.addTo(served, a)
 	}
 	c.exchange = peers.New(peers.Options{
-		Channel: a.opts.Channel, Name: a.opts.Node, Self: a.opts.PeerID, Operations: served,
+		Channel: a.opts.Channel, Log: a.opts.Log, Name: a.opts.Node, Self: a.opts.PeerID, Operations: served,
 		Status: func() any { return c.status() }, Heard: c.hear,
 	})
 	c.comparer.start(c)
@@ -39,12 +43,12 @@ func (c *Cluster) start(a *Admin) {
 	c.startWatching()
 }
 
-// Close stops announcing this node and answering the others. It is idempotent.
-func (c *Cluster) Close() {
+// Close stops announcing this node and answering the others; see peers.Exchange.Close.
+func (c *Cluster) Close(ctx context.Context) {
 	if c.exchange != nil {
 		c.stopping.Store(true)
 		c.stopWatching()
 		c.comparer.close()
-		c.exchange.Close()
+		c.exchange.Close(ctx)
 	}
 }

@@ -14,8 +14,6 @@ const (
 	Interval = 5 * time.Second
 	// minInterval is the shortest such time.
 	minInterval = 200 * time.Millisecond
-	// lastAnnouncementTimeout is short, because it adds to a shutdown while RocketMQ is down.
-	lastAnnouncementTimeout = 500 * time.Millisecond
 
 	// MaxNodes is the number of other nodes that are tracked. Further ones are ignored.
 	MaxNodes = 1024

@@ -23,7 +23,7 @@ func TestAnnouncements(t *testing.T) {
 			t.Errorf("a new node has heard %+v, want both others", heard)
 		}
 
-		b.Close()
+		b.stop()
 		for _, old := range network.Frames() {
 			a.receive(old)
 		}

@@ -38,7 +38,7 @@ type call struct {
 	request  requestBody
 	deadline time.Time
 	targets  []target
-	answered chan struct{}
+	finish   context.CancelFunc // ends the wait, even during a slow write
 }
 
 // target is one of the nodes that a call asks.
@@ -58,7 +58,7 @@ func (e *Exchange) Ask(ctx context.Context, nodes []uint64, operation string, in
 		return nil
 	}
 
-	c := &call{id: e.lastID.Add(1), lane: e.laneOf(operation), answered: make(chan struct{}, 1)}
+	c := &call{id: e.lastID.Add(1), lane: e.laneOf(operation)}
 	reason := e.prepare(ctx, c, operation, input)
 	if reason == "" && !c.lane.admit(ctx, len(nodes)) {
 		reason = "there are too many requests for other nodes"
@@ -109,6 +109,7 @@ func (e *Exchange) prepare(ctx context.Context, c *call, operation string, input
 func (e *Exchange) await(ctx context.Context, c *call) (reason string) {
 	ctx, cancel := context.WithTimeout(ctx, c.lane.maxTime)
 	defer cancel()
+	c.finish = cancel
 
 	e.mu.Lock()
 	e.calls[c.id] = c
@@ -122,16 +123,14 @@ func (e *Exchange) await(ctx context.Context, c *call) (reason string) {
 	reason = "it did not answer in time"
 	var repeatAt time.Time
 	for ctx.Err() == nil && e.ctx.Err() == nil {
-		left := e.timeLeft(c)
+		e.mu.Lock()
+		left := c.timeLeftLocked()
+		e.mu.Unlock()
 		if left <= 0 {
 			break
 		}
 		if time.Now().Before(repeatAt) {
-			select {
-			case <-ctx.Done():
-			case <-c.answered:
-			case <-syncutil.After(min(left, time.Until(repeatAt))):
-			}
+			syncutil.Sleep(ctx, min(left, time.Until(repeatAt)))
 			continue
 		}
 
@@ -143,10 +142,8 @@ func (e *Exchange) await(ctx context.Context, c *call) (reason string) {
 	return reason
 }
 
-// timeLeft returns how much longer an answer is worth waiting for.
-func (e *Exchange) timeLeft(c *call) (left time.Duration) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+// timeLeftLocked returns how much longer an answer is worth waiting for.
+func (c *call) timeLeftLocked() (left time.Duration) {
 	for _, t := range c.targets {
 		if t.isPending() {
 			left = max(left, time.Until(t.giveUpAt))
@@ -208,6 +205,8 @@ func (e *Exchange) receiveAnswer(h header, body []byte) bool {
 			t.answer, t.giveUpAt = Answer(a), time.Now().Add(c.lane.timeout)
 		}
 	}
-	syncutil.Wake(c.answered)
+	if c.timeLeftLocked() <= 0 {
+		c.finish()
+	}
 	return true
 }

@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers/peerstest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -47,7 +50,7 @@ func TestRefusedRequestsDoNotRun(t *testing.T) {
 		lax := newNode(network, 3)
 		lax.opts.Operations = map[string]Operation{"act": {Right: operator.View}, "new": {Right: operator.View}}
 		lax.Start()
-		defer lax.Close()
+		defer lax.stop()
 		wantFailure(t, lax.Ask(as(operator.Viewer), []uint64{2}, "act", job{})[0], "role", false)
 		wantFailure(t, lax.ask("new", job{}), "too old", false)
 
@@ -70,6 +73,73 @@ func TestSlowOperationIsAwaitedButSilenceIsNot(t *testing.T) {
 		if took := time.Since(began); took != ReadTimeout {
 			t.Errorf("gave up after %v, want %v", took, ReadTimeout)
 		}
+	})
+}
+
+// slowChannel acknowledges a frame long after it has arrived, like a broker with a slow disk.
+type slowChannel struct{ *peerstest.Network }
+
+func (c slowChannel) Send(ctx context.Context, frame []byte) error {
+	defer syncutil.Sleep(ctx, time.Second)
+	return c.Network.Send(ctx, frame)
+}
+
+func TestAnswerEndsTheWaitForASlowWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, _, _ := startPair(t)
+		slow := newNode(network, 3)
+		slow.opts.Channel = slowChannel{network}
+		slow.Start()
+		defer slow.stop()
+		time.Sleep(Interval)
+
+		began := time.Now()
+		wantOutput(t, slow.ask("read", job{}), `""`)
+		if took := time.Since(began); took != 0 {
+			t.Errorf("the answer took %v", took)
+		}
+	})
+}
+
+// startFaultyPair returns the nodes 1 and 2. The operation "act" of node 2 calls fault.
+func startFaultyPair(t *testing.T, fault func()) (a, b *node) {
+	t.Helper()
+	network := &peerstest.Network{}
+	b = newNode(network, 2)
+	b.opts.Operations["act"] = Operation{operator.Manage, func(context.Context, json.RawMessage) (any, error) {
+		fault()
+		return "", nil
+	}}
+	b.Start()
+	t.Cleanup(b.stop)
+	return startNode(t, network, 1), b
+}
+
+func TestStuckOperationDoesNotHoldUpClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := startFaultyPair(t, func() { syncutil.Sleep(t.Context(), time.Hour) })
+		var asking sync.WaitGroup
+		for range maxRunning + 1 {
+			asking.Go(func() { wantFailure(t, a.ask("act", job{}), "has stopped", true) })
+		}
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		b.stop()
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("Close took %v", took)
+		}
+		asking.Wait()
+	})
+}
+
+func TestPanicFailsOnlyItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := startFaultyPair(t, func() { panic("bug") })
+		for range maxRunning + 1 {
+			wantFailure(t, a.ask("act", job{}), "internal error", true)
+		}
+		wantOutput(t, a.ask("read", job{}), `""`)
 	})
 }
 
@@ -103,7 +173,7 @@ func TestRestartedNodeIgnoresOldRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, a, b := startPair(t)
 		wantOutput(t, a.ask("act", job{}), `""`)
-		b.Close()
+		b.stop()
 		wantFailure(t, a.ask("act", job{}), "has stopped", false)
 
 		restarted := startNode(t, network, 2)

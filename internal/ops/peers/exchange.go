@@ -6,18 +6,25 @@ package peers
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// closeTimeout is short, because it adds to a shutdown while RocketMQ is down.
+const closeTimeout = 500 * time.Millisecond
+
 // Options configure an Exchange. The functions must be safe for concurrent use.
 type Options struct {
 	Channel store.Channel
+	Log     *slog.Logger
 	// Name is the name of this node, for the audit records of the others.
 	Name string
 	// Self returns the ID under which the other nodes ask this one. It may change.
@@ -55,6 +62,7 @@ type Exchange struct {
 	clock    clock
 	lastID   atomic.Uint64 // of the announcements and requests
 	stats    Stats
+	panicLog rate.Sometimes // package throttle would cut off the stack
 
 	reads, actions *lane
 
@@ -73,7 +81,7 @@ type Exchange struct {
 // New returns an Exchange that does nothing until Start.
 func New(o Options) *Exchange {
 	e := &Exchange{
-		opts: o, instance: rand.Uint64(), clock: clock{readAt: time.Now()},
+		opts: o, instance: rand.Uint64(), clock: clock{readAt: time.Now()}, panicLog: rate.Sometimes{Interval: time.Minute},
 		reads: newLane(ReadTimeout, maxReadTime), actions: newLane(ActionTimeout, maxActionTime),
 		announce: make(chan struct{}, 1), peers: map[uint64]*peer{}, calls: map[uint64]*call{},
 	}
@@ -87,9 +95,10 @@ func (e *Exchange) Start() {
 	e.tasks.Go(e.keepAnnouncing)
 }
 
-// Close waits for the running operations, and then tries to send a last announcement. No function
-// of the Options is called after it has returned. It is idempotent.
-func (e *Exchange) Close() {
+// Close cancels the running operations, and tries to send a last announcement. It waits for both
+// until ctx ends, and at most for closeTimeout. An operation that is stuck is left behind, as the
+// handler of an HTTP request would be. Close is idempotent.
+func (e *Exchange) Close(ctx context.Context) {
 	e.heardMu.Lock()
 	e.mu.Lock()
 	wasOpen := e.ctx.Err() == nil
@@ -99,9 +108,11 @@ func (e *Exchange) Close() {
 	e.tasks.Wait()
 
 	if wasOpen {
-		ctx, cancel := context.WithTimeout(context.Background(), lastAnnouncementTimeout)
+		ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 		defer cancel()
 		e.sendAnnouncement(ctx, true)
+		e.actions.close(ctx)
+		e.reads.close(ctx)
 	}
 }
 

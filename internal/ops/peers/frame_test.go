@@ -30,7 +30,7 @@ func TestFormat(t *testing.T) {
 		network := &peerstest.Network{}
 		n := newNode(network, 3)
 		n.instance = 8
-		defer n.Close()
+		defer n.stop()
 
 		for k, text := range map[byte]string{1: sampleAnnouncement, 2: sampleRequest, 99: "a later kind"} {
 			if !n.receive(sampleFrame(k, text)) {
@@ -67,7 +67,7 @@ func FuzzReceive(f *testing.F) {
 				}
 				return true, nil
 			}}}
-			defer n.Close()
+			defer n.stop()
 
 			n.receive(sampleFrame(k, text))
 			n.receive([]byte(text))

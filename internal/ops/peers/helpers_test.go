@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +43,7 @@ func newNode(network *peerstest.Network, id uint64) *node {
 	n.Exchange = New(Options{
 		Channel: network, Name: "mqtt", Self: func() uint64 { return id }, Status: func() any { return "well" },
 		Operations: map[string]Operation{"read": {operator.View, n.execute}, "act": {operator.Manage, n.execute}},
+		Log:        slog.New(slog.DiscardHandler),
 		Heard: func(a Announcement) {
 			n.recordMu.Lock()
 			defer n.recordMu.Unlock()
@@ -52,11 +54,13 @@ func newNode(network *peerstest.Network, id uint64) *node {
 	return n
 }
 
+func (n *node) stop() { n.Close(context.Background()) }
+
 func startNode(t *testing.T, network *peerstest.Network, id uint64) *node {
 	t.Helper()
 	n := newNode(network, id)
 	n.Start()
-	t.Cleanup(n.Close)
+	t.Cleanup(n.stop)
 	return n
 }
 

@@ -68,6 +68,17 @@ func (l *lane) admit(ctx context.Context, nodes int) bool {
 	return l.asks.WaitN(ctx, min(nodes, maxAskCost)) == nil
 }
 
+// close waits for the running operations by taking all of their slots.
+func (l *lane) close(ctx context.Context) {
+	for range maxRunning {
+		select {
+		case l.running <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 var errTooMuchData = errors.New("the limit on data between nodes has been reached")
 
 // send sends a result of encodeFrame within the lane's rate.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"runtime/debug"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -63,7 +64,7 @@ func (e *Exchange) serve(l *lane, key requestKey, r *requestBody, repeats <-chan
 
 	h := header{Kind: kindAnswer, From: e.instance, To: key.instance, ID: key.id}
 	result := make(chan []byte, 1)
-	e.tasks.Go(func() { result <- encodeFrame(h, e.run(l, r)) })
+	go func() { result <- encodeFrame(h, e.run(l, r)) }() // see lane.close
 
 	frame := encodeFrame(h, answerBody{})
 	var forget <-chan time.Time
@@ -89,7 +90,9 @@ func (e *Exchange) serve(l *lane, key requestKey, r *requestBody, repeats <-chan
 	}
 }
 
-func (e *Exchange) run(l *lane, r *requestBody) answerBody {
+func (e *Exchange) run(l *lane, r *requestBody) (answer answerBody) {
+	defer e.recoverFrom(r.Operation, &answer)
+
 	const busy = "it is busy with other requests"
 	if reason := e.authorize(r); reason != "" {
 		return e.refuse(reason)
@@ -102,6 +105,7 @@ func (e *Exchange) run(l *lane, r *requestBody) answerBody {
 	select {
 	case l.running <- struct{}{}:
 		defer func() { <-l.running }()
+	case <-e.ctx.Done():
 	case <-syncutil.After(deadline - e.clock.now()):
 		return e.refuse(busy)
 	}
@@ -123,6 +127,20 @@ func (e *Exchange) run(l *lane, r *requestBody) answerBody {
 		return answerBody{Failure: &Failure{Cause: "it cannot encode its answer: " + err.Error(), MayHaveRun: true}}
 	}
 	return answerBody{Output: encoded}
+}
+
+// recoverFrom confines a panic to its request, as net/http does. Otherwise a question to all nodes
+// could crash all of them. It must be deferred.
+func (e *Exchange) recoverFrom(operation string, answer *answerBody) {
+	cause := recover()
+	if cause == nil {
+		return
+	}
+
+	answer.Failure = &Failure{Cause: "it had an internal error; see its log", MayHaveRun: true}
+	e.panicLog.Do(func() {
+		e.opts.Log.Error("a request of another node caused a panic", "operation", operation, "err", cause, "stack", string(debug.Stack()))
+	})
 }
 
 func (e *Exchange) refuse(reason string) answerBody {
