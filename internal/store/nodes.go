@@ -27,4 +27,8 @@ type NodeRecord struct {
 	Seen   time.Time // when this node last read one of its heartbeats
 	Fenced time.Time // when this node read its fence
 	TooOld bool      // its version does not use the Channel
+
+	// TimedOut is when this node last read, in any queue, that the same run was declared dead. A
+	// node can time out in one queue and stay alive in the others.
+	TimedOut time.Time
 }

@@ -107,12 +107,14 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// newIDSource returns a generator of distinct IDs that have the same store.RunOf. The first one is
-// random in all of its bits, so two processes are no more likely to share an ID.
+// newIDSource returns a generator of distinct IDs that have the same store.RunOf. They are odd, and
+// so never 0. The step is random, so that the order of two nodes varies between the queues. It is
+// odd too, so the high bits take every value before they repeat.
 func newIDSource() func() uint64 {
 	var last atomic.Uint64
 	last.Store(randomID())
-	return func() uint64 { return last.Add(1 << store.RunBits) }
+	step := randomID() << store.RunBits
+	return func() uint64 { return last.Add(step) }
 }
 
 func randomID() uint64 {

@@ -15,7 +15,8 @@ import (
 // queues (process.go). Unlike Nodes, Members uses another queue while the first is unavailable.
 func (c *Core) Members() (all []store.NodeRecord, current bool) {
 	var chosen nodeTable
-	fences := map[uint64]peer{} // by process ID
+	fences := map[uint64]peer{}        // by process ID
+	timeouts := map[uint64]time.Time{} // by run
 	for q := range c.queues {
 		table := c.queues[q].copyNodeTable()
 		if q == 0 || (!chosen.current && table.readAt.After(chosen.readAt)) {
@@ -24,6 +25,9 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 		for _, p := range table.peers {
 			if p.fenced && fences[p.process].fate != store.NodeLeft {
 				fences[p.process] = p
+			}
+			if run := store.RunOf(p.process); p.fate == store.NodeDead && p.fencedAt.After(timeouts[run]) {
+				timeouts[run] = p.fencedAt
 			}
 		}
 	}
@@ -34,6 +38,7 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 		}
 		all = append(all, store.NodeRecord{
 			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: p.last != none && p.rules < channelRules,
+			TimedOut: timeouts[store.RunOf(p.process)],
 		})
 	}
 	slices.SortFunc(all, func(a, b store.NodeRecord) int { return cmp.Compare(a.ID, b.ID) })

@@ -76,6 +76,9 @@ func TestMemberFencedInOneQueueIsListedOnce(t *testing.T) {
 	if b.c.stats.Fenced.Load() == 0 {
 		t.Fatal("the node was not fenced")
 	}
+	if all, _ := a.c.Members(); all[0].TimedOut.IsZero() || !all[0].Seen.After(all[0].TimedOut) {
+		t.Errorf("got %+v, want a timeout and a later heartbeat", all[0])
+	}
 
 	b.release()
 	w.tick()
@@ -96,5 +99,20 @@ func TestIDsOfOneRun(t *testing.T) {
 	first, second, foreign := next(), next(), newIDSource()()
 	if first == second || store.RunOf(first) != store.RunOf(second) || store.RunOf(first) == store.RunOf(foreign) {
 		t.Errorf("one run has the IDs %x and %x, and another has %x", first, second, foreign)
+	}
+}
+
+// Some ties go to the lower ID, and one node must not win them in every queue.
+func TestOrderOfRunsVaries(t *testing.T) {
+	varied := 0
+	for range 100 {
+		a, b, orders := newIDSource(), newIDSource(), map[bool]bool{}
+		for range 16 {
+			orders[a() < b()] = true
+		}
+		varied += len(orders) - 1
+	}
+	if varied < 50 {
+		t.Errorf("only %d of 100 pairs of nodes have different orders in their queues", varied)
 	}
 }
