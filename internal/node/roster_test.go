@@ -117,6 +117,36 @@ func TestKilledNodeIsNamed(t *testing.T) {
 	})
 }
 
+func TestQuickRestartDoesNotHideADeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startRosterRocketMQ(t)
+		a, b := startListed(t, f, "a"), startListed(t, f, "b")
+		a.expect(100*time.Millisecond, "b:running")
+		b.link.Unplug()
+		startListed(t, f, "b")
+		a.expect(10*time.Second, "b:running b:dead", "died")
+		if strings.Contains(a.Log(), "a running node timed out") {
+			t.Error("the death was also logged as a timeout")
+		}
+	})
+}
+
+func TestKilledImpairedNodeIsDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startRosterRocketMQ(t)
+		a, b := startListed(t, f, "a"), startListed(t, f, "b")
+		a.expect(10*time.Second, "b:running")
+		defer b.link.Cut(f.Brokers[1].Server.Addr())()
+		a.expect(40*time.Second, "b:impaired")
+		if got := strings.Count(a.Log(), "slowNodeName=b"); got != 1 {
+			t.Errorf("%d log lines report its timeout on one broker, want 1", got)
+		}
+
+		b.link.Unplug()
+		a.expect(20*time.Second, "b:dead", "died")
+	})
+}
+
 func TestExpiredCertificateIsNamedOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, dir := startRosterRocketMQ(t), t.TempDir()

@@ -85,7 +85,11 @@ func (c *Cluster) refreshRoster() (others []rosterEntry, current bool) {
 	c.refreshMu.Lock()
 	now := time.Now()
 	records, current := c.local.opts.Peers()
+	isDeaf := c.channelErr() != nil
 	c.rosterMu.Lock()
+	if isDeaf || now.Sub(c.roster.observedAt) > peers.Interval { // or it was paused
+		c.roster.deafAt = now
+	}
 	changes := c.roster.observe(records, current, now)
 	others = c.roster.list(now)
 	c.rosterMu.Unlock()
@@ -98,6 +102,12 @@ func (c *Cluster) refreshRoster() (others []rosterEntry, current bool) {
 }
 
 func (c *Cluster) recordChange(change nodeChange) {
+	if change.what == nodeTimedOut {
+		c.local.opts.Log.Warn("a running node timed out in a part of the session log",
+			"slowNode", change.node.ID, "slowNodeName", change.node.Name, "hint", "check its connections to the RocketMQ brokers")
+		return
+	}
+
 	e := Event{What: change.what, About: change.node.Label()}
 	if change.what == eventNodeDied {
 		e.Reason, e.Hint = "its heartbeats timed out", "its clients can resume their sessions on the other nodes"

@@ -47,7 +47,7 @@ func (t *ClusterTotals) OmittedLabels() string {
 func (c *Cluster) Overview() (Overview, []Node) {
 	o := c.local.Overview()
 	if c.IsStandalone() {
-		return o, c.local.Nodes()
+		return o, c.Nodes()
 	}
 
 	others, current := c.refreshRoster()
@@ -75,7 +75,7 @@ func (c *Cluster) Overview() (Overview, []Node) {
 // Nodes returns the nodes of Overview.
 func (c *Cluster) Nodes() []Node {
 	if c.IsStandalone() {
-		return c.local.Nodes()
+		return []Node{{Name: c.local.opts.Node, Self: true}}
 	}
 	_, nodes := c.Overview()
 	return nodes

@@ -39,24 +39,31 @@ const (
 	eventNodeReturned = "node returned"
 )
 
+// nodeTimedOut is the change of a node that was declared dead in only some queues. It is logged,
+// but is not an event.
+const nodeTimedOut = "node timed out"
+
 const (
 	// staleAfter tolerates the loss of two announcements in a row.
 	staleAfter = 3*peers.Interval + time.Second
 	// introductionTime is how long a new node is asked although it has not announced itself yet.
 	introductionTime = peers.Interval
+	// reconnectTime is how long another node may take to be heard again after an outage.
+	reconnectTime = 30 * time.Second
 	// keepEnded is how long a dead node is listed. A stopped one is remembered as long, so that a
 	// late announcement does not bring it back.
 	keepEnded = time.Hour
 )
 
-// roster joins the announcements of the other nodes with the session log. Only the log ends a node,
-// because silence may be the fault of this node or of RocketMQ. It has no clock, lock or I/O.
+// roster joins the announcements of the other nodes with the session log. Only a fence ends a node
+// that is in the log, because silence may be the fault of this node or of RocketMQ. The roster has
+// no clock, lock or I/O.
 type roster struct {
 	entries    map[uint64]*rosterEntry // by store.RunOf; see add for the limit
 	observedAt time.Time
-	current    bool  // the session log was readable at observedAt
-	deaths     int64 // since startup
-	ignored    int64 // how often there was no room for a node
+	deafAt     time.Time // when this node last could not read the session log or the announcements
+	deaths     int64     // since startup
+	ignored    int64     // how often there was no room for a node
 }
 
 // rosterEntry is one run of another node.
@@ -64,6 +71,7 @@ type rosterEntry struct {
 	record   store.NodeRecord // has only an ID until the session log lists the node
 	since    time.Time        // when the entry was added, or record.Fate last changed
 	reported bool             // there was an event for its end
+	timedOut time.Time        // the last record.TimedOut that was reported
 
 	status      status
 	announcedID uint64
@@ -111,6 +119,10 @@ func (r *roster) hear(id uint64, s *status, last bool, now time.Time) {
 
 // observe takes the result of Options.Peers, and returns what has changed.
 func (r *roster) observe(records []store.NodeRecord, current bool, now time.Time) (changes []nodeChange) {
+	if !current {
+		r.deafAt = now
+	}
+
 	alive := map[uint64]store.NodeRecord{}
 	for _, rec := range records {
 		if rec.Fate == store.NodeAlive {
@@ -137,13 +149,17 @@ func (r *roster) observe(records []store.NodeRecord, current bool, now time.Time
 			e.reported = true
 			changes = append(changes, nodeChange{eventNodeStopped, e.ref(now)})
 		case isListed || e.isFresh(now):
+		// An impaired node has left the log, so its announcements are its only heartbeats.
+		case e.state(now) == NodeImpaired && now.Sub(r.deafAt) > reconnectTime:
+			e.record.Fate, e.since = store.NodeDead, now
+			changes = append(changes, r.noteDeath(e, now))
 		// A log that has lost records, or was reloaded from a snapshot, omits how a node ended.
 		case e.isAlive() && current, !e.isAlive() && now.Sub(e.since) > keepEnded:
 			delete(r.entries, run)
 		}
 	}
 
-	r.observedAt, r.current = now, current
+	r.observedAt = now
 	return changes
 }
 
@@ -155,14 +171,21 @@ func (r *roster) noteFence(rec store.NodeRecord, now time.Time) []nodeChange {
 		return nil
 	}
 
+	if e.closed { // It stopped cleanly, but its own fence did not reach the log.
+		rec.Fate = store.NodeLeft
+	}
 	wasListed := !e.record.Seen.IsZero()
 	e.record, e.since = rec, now
 	if rec.Fate != store.NodeDead || !wasListed {
 		return nil
 	}
+	return []nodeChange{r.noteDeath(e, now)}
+}
+
+func (r *roster) noteDeath(e *rosterEntry, now time.Time) nodeChange {
 	e.reported = true
 	r.deaths++
-	return []nodeChange{{eventNodeDied, e.ref(now)}}
+	return nodeChange{eventNodeDied, e.ref(now)}
 }
 
 func (r *roster) noteAlive(rec store.NodeRecord, now time.Time) (changes []nodeChange) {
@@ -178,6 +201,12 @@ func (r *roster) noteAlive(rec store.NodeRecord, now time.Time) (changes []nodeC
 		changes = []nodeChange{{eventNodeReturned, NodeRef{ID: PeerName(rec.ID), Name: e.status.Name}}}
 	}
 	e.record, e.reported = rec, false
+
+	// A later heartbeat shows that the timeout was not the beginning of a death.
+	if at := rec.TimedOut; at.After(e.since) && at.After(e.timedOut) && rec.Seen.After(at) {
+		e.timedOut = at
+		changes = append(changes, nodeChange{nodeTimedOut, e.ref(now)})
+	}
 	return changes
 }
 

@@ -31,12 +31,16 @@ func (s *rosterScript) step(word string) {
 		s.log[last].Fate, s.log[last].Fenced = store.NodeDead, s.now
 	case "leave":
 		s.log[last].Fate, s.log[last].Fenced = store.NodeLeft, s.now
+	case "timeout":
+		s.log[last].TimedOut = s.now
+	case "heartbeat":
+		s.log[last].Seen = s.now
 	case "backdate":
 		s.log[last].Fenced = s.now.Add(-time.Hour)
 	case "vanish", "outage":
 		s.log, s.outage = nil, word == "outage"
-	case "announce", "stopping":
-		s.hear(id, &status{Name: "b", Stopping: word == "stopping"}, false, s.now)
+	case "announce", "stopping", "close":
+		s.hear(id, &status{Name: "b", Stopping: word != "announce"}, word == "close", s.now)
 	case "impaired":
 		s.hear(id, &status{NodeReport: NodeReport{Problems: []Problem{health.NodeImpaired.New("")}}}, false, s.now)
 	default:
@@ -76,6 +80,14 @@ func TestRoster(t *testing.T) {
 		{"join announce 1s die backdate join 1s", "running", "", ""}, // the table of another queue
 		{"join announce 1s leave 1s impaired 1s", "impaired", "", ""},
 		{"join impaired 1s leave 1s join announce 1s", "running", "", ""},
+		{"join announce 1s 1s timeout 1s heartbeat 1s heartbeat 1s", "running", "timed out", ""},
+		{"join announce 1s 1s timeout 1s die 1s", "dead", "died", "dead"},
+		{"join timeout announce 1s heartbeat 1s", "running", "", ""},
+		{"join close 1s die 1s 1m", "", "stopped", ""}, // its own fence was lost
+		{"join impaired 1s leave 1s 1m 1s", "dead", "died", "dead"},
+		{"join impaired 1s leave 1s 1m join announce 1s", "running", "died returned", ""},
+		{"join impaired 1s leave 1s outage 1m vanish 5s", "impaired", "", "no announcement"},
+		{"join impaired 1s leave 1s close 1m", "", "stopped", ""},
 		{"join impaired 1s die 1s 1m", "dead", "died", "dead"},
 	} {
 		s := rosterScript{now: time.Unix(1e9, 0)}

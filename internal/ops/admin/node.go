@@ -39,20 +39,6 @@ func (n *Node) ConsoleText() string {
 	return n.Console
 }
 
-// Nodes returns the names and IDs of this node and the other live nodes. Cluster.Nodes has the
-// details.
-func (a *Admin) Nodes() (all []Node) {
-	if a.cluster.IsStandalone() {
-		return []Node{{Name: a.opts.Node, Self: true}}
-	}
-
-	for _, m := range a.cluster.members() {
-		all = append(all, Node{Name: m.ID, ID: m.ID, NodeName: m.Name, Self: m.self})
-	}
-	all[0].Name = a.opts.Node
-	return all
-}
-
 // Setting is a configuration key and its effective value.
 type Setting struct {
 	Key    string `json:"key" doc:"The configuration key."`
