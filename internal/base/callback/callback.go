@@ -1,5 +1,4 @@
-// Package callback isolates the broker from a function that may panic, such as one of a program
-// that embeds it.
+// Package callback isolates the broker from the functions of a program that embeds it.
 package callback
 
 import (

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/callback"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
 )
 
@@ -39,20 +38,12 @@ func (op remote[In, Out]) addTo(served map[string]peers.Operation, a *Admin) {
 			return nil, err
 		}
 
-		// net/http contains a panic of the same request if it comes from this node's own API.
 		var result remoteResult[Out]
-		crash := <-callback.Go(func() error {
-			out, err := op.run(a, ctx, in)
-			if err == nil {
-				result.Value = &out
-			} else if !errors.As(err, &result.Err) {
-				result.Err = errStoreUnavailable(err)
-			}
-			return nil
-		})
-		if crash != nil {
-			a.opts.Log.Error("failed to serve a request of another node", "operation", op.name, "err", crash)
-			result.Err = &Error{Kind: Unavailable, Title: "internal error", Hint: "see the log of " + a.cluster.self().describe()}
+		out, err := op.run(a, ctx, in)
+		if err == nil {
+			result.Value = &out
+		} else if !errors.As(err, &result.Err) {
+			result.Err = errStoreUnavailable(err)
 		}
 		return result, nil
 	}}

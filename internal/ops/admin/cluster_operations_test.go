@@ -2,12 +2,10 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
-	"log/slog"
 	"os"
 	"reflect"
 	"slices"
@@ -144,19 +142,6 @@ func TestMalformedAnswerIsNoAnswer(t *testing.T) {
 				t.Errorf("%s with the answer %s: %v", op.name, output, e)
 			}
 		}
-	}
-}
-
-func TestPanicFailsOnlyTheRequest(t *testing.T) {
-	a := &Admin{opts: Options{Log: slog.New(slog.DiscardHandler)}}
-	a.cluster.local = a
-	op, served := remote[int, int]{run: func(*Admin, context.Context, int) (int, error) { panic("bug") }}, map[string]peers.Operation{}
-	op.addTo(served, a)
-
-	result, err := served[op.name].Run(t.Context(), []byte("1"))
-	testutil.Must(t, err)
-	if result.(remoteResult[int]).Err == nil {
-		t.Errorf("got %+v", result)
 	}
 }
 
