@@ -71,7 +71,7 @@ type dispute struct {
 type timer struct {
 	elapsed      time.Duration
 	holders      int // the number of nodes that have the value
-	fewest, most int // the extremes of holders
+	most, fewest int // the maximum of holders, and the minimum since then
 }
 
 // Compare takes the current nodes, including the local one.
@@ -128,8 +128,11 @@ func (d *dispute) advance(now time.Time, grace time.Duration, variants []Variant
 		switch {
 		case !known:
 			t, isNew = timer{fewest: n, most: n}, true
-		case n < t.fewest || n > t.most:
-			t = timer{fewest: min(n, t.fewest), most: max(n, t.most)}
+		case n > t.most:
+			// A starting node hears the others one by one, so the earlier minimum means nothing.
+			t = timer{fewest: n, most: n}
+		case n < t.fewest:
+			t = timer{fewest: n, most: t.most}
 		case d.active:
 			t.elapsed += now.Sub(d.lastSeen)
 		}

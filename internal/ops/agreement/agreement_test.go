@@ -91,3 +91,18 @@ func TestUnusualValues(t *testing.T) {
 		t.Errorf("sent %v, received %v (%v)", sent, received, err)
 	}
 }
+
+// A node that has just started hears the others one by one.
+func TestPartialViewDoesNotHideARollout(t *testing.T) {
+	var tracker Tracker
+	var start time.Time
+	for minute, values := range []string{"ba", "baa", "baa", "bba", "bba"} {
+		var nodes []Node
+		for _, v := range values {
+			nodes = append(nodes, Node{Settings: Settings{Digest: string(v), Values: map[string]string{"k": string(v)}}})
+		}
+		if tracker.Compare(start.Add(time.Duration(minute)*time.Minute), 3*time.Minute, nodes).Differences[0].Overdue {
+			t.Fatalf("the difference is overdue in minute %d", minute)
+		}
+	}
+}
