@@ -1,14 +1,14 @@
 # Runs two nodes on RocketMQ, behind a load balancer:
 #
 #   docker build -t rocketmqtt .
-#   export SECRET_KEY=... CONSOLE_PASSWORD=...
+#   export SECRET_KEY=... CONSOLE_PASSWORD=... CONSOLE_PORT=9091
 #   docker compose -p rocketmqtt-cluster -f packaging/compose/rocketmq.yaml up
 #
 # The volumes are named after the project (-p). If you first ran this without -p, keep omitting it.
 #
 # Devices connect to port 1883 of the host. You can stop either node and either name server.
 #
-# If CONSOLE_PASSWORD is set, the user admin can log in at http://localhost:9091. Either node
+# The two CONSOLE variables are optional, and let admin log in at http://localhost:9091. Either node
 # answers for both, in the console and to commands:
 #
 #   docker compose -p rocketmqtt-cluster exec node-1 /rocketmqtt nodes
@@ -32,7 +32,8 @@ services:
   balancer:
     image: haproxy:lts
     restart: unless-stopped
-    ports: ["1883:1883", "127.0.0.1:${CONSOLE_PORT:-9091}:9091"] # the console has no TLS
+    # The console has no TLS. Without CONSOLE_PORT, Docker picks a free port for it.
+    ports: ["1883:1883", "127.0.0.1:${CONSOLE_PORT:-}:9091"]
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     networks:
       default: {ipv4_address: *balancer}

@@ -57,7 +57,7 @@ filesSecret: ""
 # How long a node may take to load its data and reach RocketMQ before Kubernetes restarts it.
 startupTimeoutSeconds: 3600
 
-# With several replicas, a pod that stops disconnects its clients over 20 s, unless you set
+# On RocketMQ, a pod that stops disconnects its clients over 20 s, unless you set
 # config.drainTime. A grace period of 30 is raised to cover drainTime and stopTimeout. Any other
 # value is used as it is, and shortens the 20 s if they do not fit.
 terminationGracePeriodSeconds: 30

@@ -14,7 +14,8 @@ rocketmqtt.shutdown returns a JSON object with these numbers of seconds:
 
 A grace period of 30 counts as the default and grows as needed, because --reuse-values passes on the
 default of an older chart as if the user had set it. Any other one is kept, and limits defaultDrain.
-Nothing here depends on the number of replicas, so that scaling does not restart the pods.
+Nothing here depends on the number of replicas, because kubectl or an autoscaler can change it.
+A standalone broker does not drain, because its clients have nowhere to go.
 */}}
 {{- define "rocketmqtt.shutdown" -}}
 {{- $set := (include "rocketmqtt.config" . | fromJson).effective }}

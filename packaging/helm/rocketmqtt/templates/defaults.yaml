@@ -1,6 +1,5 @@
 {{- $drain := (include "rocketmqtt.shutdown" . | fromJson).defaultDrain }}
-{{- /* The clients of a single pod have nowhere to go, so draining would prolong their outage. */}}
-{{- if and $drain (gt (int .Values.replicas) 1) }}
+{{- if $drain }}
 # The pod lists this first under envFrom, so that even a Secret that the chart cannot read overrides
 # it.
 apiVersion: v1

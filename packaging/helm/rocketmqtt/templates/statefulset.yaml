@@ -79,7 +79,7 @@ spec:
           {{- if or $shutdown.defaultDrain .Values.secrets .Values.existingSecret .Values.extraEnvFrom }}
           envFrom:
             {{- if $shutdown.defaultDrain }}
-            - configMapRef: {name: {{ $name }}-defaults, optional: true} # drainTime, with several replicas
+            - configMapRef: {name: {{ $name }}-defaults, optional: true} # drainTime
             {{- end }}
             {{- if or .Values.secrets .Values.existingSecret }}
             - secretRef: {name: {{ .Values.existingSecret | default $name }}}
