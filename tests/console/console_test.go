@@ -52,6 +52,20 @@ type browser struct {
 	menuEntries int // the number of pages that the user may open
 }
 
+func startBroker(t *testing.T, set map[string]string) *rocketmqtt.Broker {
+	t.Helper()
+	broker, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{Set: set})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := broker.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return broker
+}
+
 func startBrowser(t *testing.T, set map[string]string) *browser {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -63,15 +77,7 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 	for k, v := range set {
 		all[k] = v
 	}
-	broker, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{Set: all})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := broker.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	broker := startBroker(t, all)
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WindowSize(1280, 900))
 	allocated, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(cancel)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -46,9 +47,18 @@ func (c *Console) confirmBan(r *http.Request) (page, error) {
 	if id := r.FormValue("client"); id != "" {
 		p.Choices, p.Back = c.banChoices(r, id), clientPath(id)
 	}
+
+	// The counts run at once, so that their waits for a silent node do not add up.
+	errs := make([]error, len(p.Choices))
+	var counting sync.WaitGroup
 	for i := range p.Choices {
-		if err := c.countBanned(r.Context(), &p.Choices[i]); err != nil {
-			return nil, err
+		counting.Go(func() { errs[i] = c.countBanned(r.Context(), &p.Choices[i]) })
+	}
+	counting.Wait()
+
+	for i := range p.Choices {
+		if errs[i] != nil {
+			return nil, errs[i]
 		}
 		if p.Choices[i].isMinimum() {
 			p.Coverage = p.Choices[i].Coverage

@@ -52,7 +52,7 @@ func (p *clientPage) details() node {
 		warning, connection = sentence("p.banner.look", connectionWarning(c)), connectionFacts(c)
 	}
 	return group(coverageNotice(p.Coverage), warning, el("dl.facts",
-		when(p.NodeID != "", fact("Node", el("a", href("/nodes"), p.Node().Label()))),
+		when(p.NodeID != "", fact("Node", el("a", href(nodesPath), p.Node().Label()))),
 		when(p.User != "", fact("User", el("a", href("/clients", "user", p.User), attr("title", "List the clients of this user"), p.User))),
 		connection, fact("Session", sessionLifetime(p.Session))))
 }

@@ -8,7 +8,7 @@ func differencesSection(c *admin.Comparison) node {
 	if c == nil {
 		return nil
 	}
-	return el("section", el("h2", "Differences between the nodes"),
+	return el("section#differences", el("h2", "Differences between the nodes"),
 		either(len(c.Differences) > 0,
 			table("table.list.settings", headings("Key", "Values", "Noticed"), each(c.Differences, differenceRow)),
 			remedy("p.empty", "The compared nodes agree. See docs/operate/nodes.md for the settings that they compare.")),

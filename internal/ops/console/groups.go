@@ -65,7 +65,7 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 			when(isOperator, el("div.actions", rewindLink("group", g.Name)))),
 		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Pending), " unacknowledged, ",
 			either(g.Lag > 0, el("b.warn", "a lag of ", termtext.Plural(g.Lag, "record")), group("no lag")), "."),
-		when(len(g.Nodes) > 1, table("table.list", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
+		when(len(g.Nodes) > 1, table("table.list.nodes", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
 			each(g.Nodes, groupNodeRow))),
 		when(len(members) > 0, table("table.list.clients", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
 			each(members, func(id *string) node { return p.memberRow(g, *id) }))),
@@ -75,7 +75,7 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 }
 
 func groupNodeRow(n *admin.GroupNode) node {
-	return el("tr", cell("Node", nodeTag(n.ID, n.Name)), numberCell("Members", count(n.Count)),
+	return el("tr", cell("Node", n.Label()), numberCell("Members", count(n.Count)),
 		numberCell("Unacknowledged", count(n.Pending)), numberCell("Lag", count(n.Lag)))
 }
 

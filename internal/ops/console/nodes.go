@@ -33,8 +33,9 @@ func (p *nodesPage) render(bool) content {
 			figure("Messages in", group(rate(t.Rates.Received), el("i", "/s")), size(t.Rates.ReceivedBytes), "/s"),
 			figure("Messages out", group(rate(t.Rates.Sent), el("i", "/s")), size(t.Rates.SentBytes), "/s"),
 			figure("Unacknowledged", count(t.Unacknowledged), "outgoing QoS 1 and 2"),
-			figure("Catching up", count(t.Behind), "at most ", count(t.Lag), " log records behind")),
-		el("section", table("table.list", columns, each(p.Nodes, nodeRow))),
+			figure("Catching up", count(t.Behind),
+				either(t.Behind > 0, "at most "+termtext.Plural(t.Lag, "log record")+" behind", "no connected client is behind"))),
+		table("table.list.nodes", columns, each(p.Nodes, nodeRow)),
 		differencesSection(t.Comparison),
 		each(p.Nodes, nodeProblems),
 		remedy("p.foot", "The other nodes announce their figures every 5 s. See docs/operate/nodes.md for the states."),
@@ -46,11 +47,14 @@ func clusterLine(t *admin.ClusterTotals) node {
 	if t == nil {
 		return nil
 	}
-	needsAttention := t.Unhealthy+t.Dead+len(t.Omitted) > 0 || t.Error != ""
+
+	differs := t.Comparison != nil && len(t.Comparison.Differences) > 0
+	needsAttention := t.Unhealthy+t.Dead+len(t.Omitted) > 0 || t.Error != "" || differs
 	return el(either(needsAttention, "p#cluster.banner.look", "p#cluster.banner.well"),
 		"The cluster has ", el("a", href(nodesPath), t.Summary()), ". In total: ", termtext.Plural(t.Clients, "client"), " online, ",
 		rate(t.Rates.Received), " messages per second in, ", rate(t.Rates.Sent), " out.", omittedNodes(t),
-		when(t.Error != "", " ", capital(t.Error), "."))
+		when(differs, " ", el("a", href(nodesPath+"#differences"), "Settings differ between the nodes"), "."),
+		when(t.Error != "", " ", capital(t.Error), "."), when(t.Nodes > 1, " The rest of this page describes only this node."))
 }
 
 func omittedNodes(t *admin.ClusterTotals) node {
@@ -61,7 +65,8 @@ func nodeRow(n *admin.Node) node {
 	clients, in, out := group("–"), "–", "–"
 	var started node
 	if l := n.Load; l != nil && !n.Stale {
-		clients = el("a", href("/clients", "node", n.ID), count(l.Clients))
+		clients = el("a", href("/clients", "node", n.ID), attr("aria-label", "Clients of "+n.Ref().Label()+": "+count(l.Clients)),
+			count(l.Clients))
 		in, out = rate(l.Rates.Received)+"/s", rate(l.Rates.Sent)+"/s"
 	}
 	if n.Started != nil {
@@ -97,7 +102,9 @@ func nodeState(n *admin.Node) node {
 	case n.Announced == nil && n.Seen != nil:
 		last = el("small", "Last heartbeat ", ago(*n.Seen), " ago")
 	}
-	return el("span", badge, when(!n.Self, sentence("small", n.Reason)), last)
+
+	remark := either(n.State == admin.NodeTooOld, "upgrade it, or use its own console", n.Reason)
+	return el("span", badge, when(!n.Self, sentence("small", remark)), last)
 }
 
 func nodeProblems(n *admin.Node) node {

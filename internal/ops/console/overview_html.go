@@ -9,13 +9,12 @@ import (
 
 func (p *overviewPage) render(isOperator bool) content {
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		p.health(isOperator), clusterLine(p.Cluster), p.figures(), p.history(),
+		clusterLine(p.Cluster), p.health(isOperator), p.figures(), p.history(),
 		el("div.columns", el("section", p.topClients(), p.linkToAllClients()),
 			el("section", el("h2", "Busiest topics"), p.topTopics())),
 		el("p.foot", p.Version, ", started ", ago(p.Started), " ago. ", capital(p.Durability),
 			". The rates at the top are averages over the last ", seconds(p.Rates.Seconds), ".",
-			when(p.Cluster != nil, " Persistent sessions and the totals are counted across all nodes, "+
-				"and the other figures are for this node only.")),
+			when(p.Cluster != nil, " Persistent sessions are counted across all nodes.")),
 	)}
 }
 
@@ -94,7 +93,7 @@ func (p *overviewPage) topClients() node {
 }
 
 func (p *overviewPage) linkToAllClients() node {
-	return when(p.Cluster != nil, el("p.faint", "This covers only this node. ",
+	return when(p.Cluster != nil, el("p.faint",
 		el("a", href("/clients", "state", "connected", "sort", "lag"), "Rank the clients of all nodes")))
 }
 

@@ -66,7 +66,8 @@ func coverageNotice(c *admin.NodeCoverage) node {
 	if c == nil || c.Note == "" {
 		return nil
 	}
-	return el(either(len(c.Missing) > 0, "p.coverage.banner.look", "p.coverage.note"), c.Note, " ", el("a", href("/nodes"), "Nodes"))
+	return el(either(len(c.Missing) > 0, "p.coverage.banner.look", "p.coverage.note"),
+		c.Note, " ", el("a", href(nodesPath), "List the nodes"))
 }
 
 // nodeTag names the node of a row. Names can repeat, so its tooltip has the ID.

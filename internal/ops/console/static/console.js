@@ -58,8 +58,8 @@ async function refresh(requested = false) {
     // A paused page still sends requests, so that the node keeps collecting its messages.
     const response = await fetch(address.replace(/#.*/, ""), { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(10000) });
     if (response.redirected) return location.reload(); // the login has expired
-    // The selected node has gone, so its last figures must not pass for current ones.
-    if (response.status === 404 && new URL(address).searchParams.get("node")) return location.reload();
+    // The selected node is gone or silent. The error page names it, and replaces its stale figures.
+    if ([404, 503].includes(response.status) && new URL(address).searchParams.get("node")) return location.reload();
     if (!response.ok && response.status !== 404) throw new Error(response.statusText);
     const next = new DOMParser().parseFromString(await response.text(), "text/html");
     stale.hidden = true;
