@@ -101,6 +101,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"storage queues fleet", "A standalone node has none"},
 		{"settings DELAYEDpublish --changed", "delayedPublish"},
 		{"bridges --json", "[]"},
+		{"bridges --json --node all", "[]"},
 		{"groups", "$share/workers/jobs 1 0 0 dev-1"},
 		{"top --once", "1 node 1 clients"},
 		{"explain --client dev-1", "client online"},

@@ -37,7 +37,7 @@ type commands struct {
 	Status  onNode[ctl.Status]  `cmd:"" group:"diagnose" help:"Show a node's health, problems, counts and rates."`
 	Doctor  doctorCommand       `cmd:"" group:"diagnose" help:"Check the broker, RocketMQ and the security settings for problems."`
 	Explain onNode[ctl.Explain] `cmd:"" group:"diagnose" help:"Find out why messages do not reach a client."`
-	Top     onNode[ctl.Top]     `cmd:"" group:"diagnose" help:"Show a running node's activity and its slowest clients."`
+	Top     onNode[ctl.Top]     `cmd:"" group:"diagnose" help:"Show the broker's activity and its slowest clients."`
 	Stats   onNode[ctl.Stats]   `cmd:"" group:"diagnose" help:"Print a node's rates and load over the last hour or day."`
 	Events  onNode[ctl.Events]  `cmd:"" group:"diagnose" help:"List or follow disconnects, refusals and operator actions."`
 	Trace   onNode[ctl.Trace]   `cmd:"" group:"diagnose" help:"Trace each step of the messages of a client or a topic."`

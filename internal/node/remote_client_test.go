@@ -191,7 +191,7 @@ func TestOwnerOfClientCannotBeAsked(t *testing.T) {
 		device.Ping()
 
 		_, remedy, _ := strings.Cut(a.run("sessions delete -y pump"), ": rocketmqtt ")
-		a.expectOutput(strings.NewReplacer("'", "", " -- ", " -y -- ").Replace(remedy), "<nil>$")
+		a.expectOutput(strings.ReplaceAll(remedy, "'", "")+" -y", "<nil>$")
 		device.ReadToEnd()
 		time.Sleep(time.Second)
 		a.expectOutput("sessions delete -y pump", "<nil>$")

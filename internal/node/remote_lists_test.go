@@ -34,7 +34,7 @@ func TestClientListOfACluster(t *testing.T) {
 		if c.hasCarried(`"operation":"connections"`) {
 			t.Error("another node was asked for what the store knows")
 		}
-		n.expectOutput("clients -n 2", `pump-1 +elsewhere +- +mqtt-1 +127.0.0.1`)
+		n.expectOutput("clients -n 2", `pump-1 +elsewhere +- +mqtt-1 \S+ +127.0.0.1`)
 		if c.hasCarried("pump-2") {
 			t.Error("a client was sent that is not on the page")
 		}
@@ -50,7 +50,7 @@ func TestClientListOfACluster(t *testing.T) {
 		all.Wait()
 
 		c.lost.Store(regexp.MustCompile(`"id":"pump-2"`))
-		n.expectOutput("clients", `mqtt-1 +127`, `pump-2 +elsewhere +- +mqtt-2 +-`, `mqtt-2 \S+ is not covered`)
+		n.expectOutput("clients", `mqtt-1 \S+ +127`, `pump-2 +elsewhere +- +mqtt-2 \S+ +-`, `mqtt-2 \S+ is not covered`)
 		n.expectResponse("bob GET /clients?listener=tcp", "At least 2 matching", `mqtt-2 \S+ is not covered`)
 		n.expectResponse("alice GET /bans/add?kind=address&value=127.0.0.1", "at least 2 clients", `mqtt-2 \S+ is not covered`)
 	})
@@ -110,7 +110,7 @@ func TestGroupsAndTopOfACluster(t *testing.T) {
 		n.expectOutput("groups --node mqtt-1", `jobs +1 +1 `, "covers only mqtt-1")
 		n.expectResponse("bob GET /api/v1/groups", `"count":1,"pending":0`)
 		n.expectResponse("bob GET /groups", "2 members, 2 unacknowledged", ">mqtt-2<", "!offline")
-		n.expectOutput("top --sort unacked", "mqtt-1  worker-1", "mqtt-2  worker-2", "!note")
+		n.expectOutput("top --sort unacked", `mqtt-1 \S+  worker-1`, `mqtt-2 \S+  worker-2`, "!note")
 		n.expectResponse("bob GET /api/v1/clients/top?by=sent", `^200 \[\]`)
 
 		for i := range 120 { // more than a node lists, and more than fit into its answer
@@ -132,7 +132,7 @@ func TestBridgeFromAStandbyNode(t *testing.T) {
 		c := startOperatedCluster(t, "bridge.up.address="+cloud.Node().Addr().String(), "bridge.up.topics=fleet/# out 1",
 			"bridge.up.clientId=edge", "bridge.up.reconnectMin=10ms")
 		n := c.nodes[2]
-		n.expectOutput("bridges", `mqtt-0 +up +connected`, "!standby|note")
+		n.expectOutput("bridges", `mqtt-0 \S+ +up +connected`, "!standby|note")
 		n.expectResponse("bob GET /api/v1/bridges", `"state":"standby".*"nodeName":"mqtt-0"`)
 
 		device := n.Connect("device")
@@ -146,7 +146,7 @@ func TestBridgeFromAStandbyNode(t *testing.T) {
 		n.expectText(c.nodes[0].Log(), `discard bridge messages.*who=alice.*via=mqtt-2`)
 
 		c.lost.Store(regexp.MustCompile(`"operation":"bridge`))
-		n.expectOutput("bridges", `mqtt-0 +up +standby`, `mqtt-0 \S+ is not covered`)
+		n.expectOutput("bridges", `mqtt-0 \S+ +up +standby`, `mqtt-0 \S+ is not covered`)
 		n.expectOutput("bridges discard up -y", "outcome is unknown.*mqtt-0")
 	})
 }
@@ -167,7 +167,7 @@ func TestBridgesKeepTheirSecretsOnTheirNode(t *testing.T) {
 		time.Sleep(2 * time.Minute) // until the failure is a problem that the node announces
 
 		c.nodes[0].expectOutput("bridges", "hush-path", "hush-payload")
-		n.expectOutput("bridges", `mqtt-0 +webhook/w +disconnected.*500.*only that node`)
+		n.expectOutput("bridges", `mqtt-0 \S+ +webhook/w +disconnected.*500.*only that node`)
 		n.expectOutput("clients", `webhook/w +disconnected`)
 		n.expectResponse("alice GET /bridges", "mqtt-0", "500", "that node's own console")
 		for _, question := range []string{"fleet/7/state", "--client $bridge/webhook/w", "--client $bridge/up"} {

@@ -56,7 +56,7 @@ func TestAnswersSayWhatTheyCover(t *testing.T) {
 		pump.Receive()
 
 		for _, command := range []string{"settings", "topics list", "topics tree"} {
-			asked.expectOutput(command, "note: This covers only mqtt-0.* own console", repeatedNote, "<nil>")
+			asked.expectOutput(command, "note: This covers only mqtt-0.* --console", repeatedNote, "<nil>")
 		}
 		for _, command := range []string{"storage show", "storage queues", "stats", "topics top", "log-level reset"} {
 			asked.expectOutput(command, "note: This covers only mqtt-0", repeatedNote, "<nil>")

@@ -59,7 +59,11 @@ func errOnOtherNode(id string, owner member, why string) *Error {
 		Hint: "try again, or " + owner.redirect(),
 	}
 	if !store.KindOf(id).IsConsumer() {
-		e.Hint += "; a short ban also disconnects the client: rocketmqtt bans add --for 10s client -- " + shellQuote(id)
+		argument := shellQuote(id)
+		if strings.HasPrefix(id, "-") { // only then, because no flag can follow "--"
+			argument = "-- " + argument
+		}
+		e.Hint += "; a short ban also disconnects the client: rocketmqtt bans add --for 10s client " + argument
 	}
 	return e
 }

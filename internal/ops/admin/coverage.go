@@ -79,6 +79,8 @@ func newCoverage(total int, covered []NodeRef, missing []MissingNode) *NodeCover
 		sentences = append(sentences, fmt.Sprintf("Node %s is not covered: %s.", m.Label(), m.Reason))
 		if m.Console != "" {
 			sentences = append(sentences, fmt.Sprintf("Its console is at %s.", m.Console))
+		} else {
+			sentences = append(sentences, "Ask that node directly.")
 		}
 	}
 	if len(missing) > maxNamedNodes {

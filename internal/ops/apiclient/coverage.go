@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -48,8 +49,17 @@ func (c *Client) TakeNotes() []string {
 func (c *Client) noteCoverage(header http.Header) {
 	var coverage struct{ Note string }
 	if json.Unmarshal([]byte(header.Get(coverageHeader)), &coverage) == nil {
-		c.notes.add(coverage.Note)
+		c.notes.add(nameFlags(coverage.Note))
 	}
+}
+
+// nameFlags rewrites the remedies in a note for the command line.
+func nameFlags(note string) string {
+	return strings.NewReplacer(
+		"select one by its name or ID, or all", "use --node with a name, an ID or all",
+		"select one by its name or ID", "use --node with a name or an ID",
+		"use a node's own console, whose URL is in the list of nodes", "use --console with a URL from rocketmqtt nodes",
+	).Replace(note)
 }
 
 // lacksParameter reports whether err comes from a node that is too old to know a parameter.

@@ -51,8 +51,8 @@ func (p *Problem) remedy() string {
 		return "see --help for the values that this command takes; a node of an older version may lack one of the filters"
 	}
 
-	// What follows the end of a command's options is a user's text, such as a client ID.
-	advice, _, _ := strings.Cut(p.Hint, " -- ")
+	// A suggested command can contain a user's text, such as a client ID.
+	advice, _, _ := strings.Cut(p.Hint, ": rocketmqtt ")
 	return strings.NewReplacer(
 		"DELETE /client?id=", "rocketmqtt sessions delete ID",
 		"GET /api/v1/bans", "rocketmqtt bans list",

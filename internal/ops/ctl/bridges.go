@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -36,7 +35,7 @@ func (c *bridgesList) Execute(ctx context.Context, e *Env) error {
 			number(b.Lag), number(b.Sent), number(b.Received), number(b.Dropped), problem,
 		}
 	}, "No bridges are configured."}
-	list = list.withNodes(func(b *admin.Bridge) string { return cmp.Or(b.NodeName, b.NodeID) })
+	list = list.withNodes(func(b *admin.Bridge) string { return nodeLabel(b.NodeID, b.NodeName) })
 	return list.printArray(ctx, e, "/bridges", params("node", c.selector(e)))
 }
 

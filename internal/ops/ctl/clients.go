@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -53,7 +52,7 @@ func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 	list := c.pages("state", when(c.State != "all", c.State), "sort", when(c.Sort != "id", c.Sort),
 		"address", c.Address, "listener", c.Listener, "node", when(c.Node != admin.AllNodes, c.Node))
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE ADDRESS LISTENER AGE IN OUT UNACKED LAG", func(c *admin.ClientEntry) []string {
-		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, cmp.Or(c.NodeName, c.Node)}
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, clientNode(c)}
 		if n := c.Connection; n != nil {
 			return append(row, n.Address, n.Listener, age(&n.Since), number(n.Received), number(n.Sent),
 				number(n.Unacknowledged), number(n.Lag))

@@ -43,7 +43,7 @@ func eventView() view[admin.Event] {
 		}
 		details := join("; ", v.About, v.Reason, v.Code, by, v.Hint)
 		return []string{timestamp(&v.Time), v.What, v.Client, v.User, v.Address, number(v.Count), details}
-	}, "No events match."}.withNodes(func(v *admin.Event) string { return cmp.Or(v.NodeName, v.NodeID) })
+	}, "No events match."}.withNodes(func(v *admin.Event) string { return nodeLabel(v.NodeID, v.NodeName) })
 }
 
 // Execute implements Command.

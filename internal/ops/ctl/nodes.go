@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -32,12 +33,13 @@ func (*nodesList) Execute(ctx context.Context, e *Env) error {
 	for i := range all {
 		nodes = append(nodes, all[i].value)
 	}
-	return e.printCluster(nodes, true)
+	return e.printCluster(nodes, nil)
 }
 
 // printCluster prints a table of the nodes, followed by the totals and what is wrong with each
-// node.
-func (e *Env) printCluster(nodes []admin.Node, withOwnProblems bool) error {
+// node. It omits the problems of the answering node that were already shown. Behind a load
+// balancer, an earlier request may have gone to another node.
+func (e *Env) printCluster(nodes []admin.Node, shown []admin.Problem) error {
 	totals := admin.TotalsOf(nodes)
 	var d details
 	d.add("Cluster", totals.Summary())
@@ -46,18 +48,22 @@ func (e *Env) printCluster(nodes []admin.Node, withOwnProblems bool) error {
 	d.add("Not counted", totals.OmittedLabels())
 	d.addDifferences(totals.Comparison)
 
+	explained := map[string]bool{}
 	var t table
 	t.add("NODE", "SELF", "STATE", "HEALTH", "CLIENTS", "IN/s", "OUT/s", "VERSION", "UPTIME", "LAST-SEEN", "CONSOLE")
 	for i := range nodes {
 		n := &nodes[i]
 		t.add(nodeCells(n)...)
-		d.add("Note", when(n.Reason != "", n.Ref().Label()+": "+n.Reason))
+		d.add("Note", when(n.Reason != "" && n.State != admin.NodeTooOld, n.Ref().Label()+": "+n.Reason))
 		if n.Stale && n.Load != nil {
 			d.addf("  Last report", "%s ago, with %s", age(n.Announced), termtext.Plural(n.Load.Clients, "client"))
 		}
-		if withOwnProblems || !n.Self {
-			d.addNodeProblems(n)
+		if !n.Self || !slices.EqualFunc(n.Problems, shown, func(a, b admin.Problem) bool { return a.Name == b.Name }) {
+			d.addNodeProblems(n, explained)
 		}
+	}
+	if slices.ContainsFunc(nodes, func(n admin.Node) bool { return n.State == admin.NodeTooOld }) {
+		d.add("Note", "upgrade the nodes that are too old, or select one with --console; rocketmqtt nodes shows its ID there")
 	}
 
 	if err := e.write(t.flush() + "\n"); err != nil {
@@ -77,12 +83,21 @@ func nodeCells(n *admin.Node) []string {
 	}
 }
 
-func (d *details) addNodeProblems(n *admin.Node) {
+// addNodeProblems gives the text and the remedy of each problem once, because many problems affect
+// all nodes. It records them in explained.
+func (d *details) addNodeProblems(n *admin.Node, explained map[string]bool) {
 	label := "Problem on"
 	if n.Stale {
 		label = "Past problem on"
 	}
 	for _, p := range n.Problems {
+		key := p.Name + p.Text + p.Hint
+		if explained[key] {
+			d.addf(label, "%s: %s, as above", n.Ref().Label(), p.Name)
+			continue
+		}
+
+		explained[key] = true
 		d.add(label, join(": ", n.Ref().Label(), p.Name, p.Text))
 		d.add("  Remedy", p.Hint)
 	}

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -31,8 +30,7 @@ func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
 	}
 	list := c.pages("state", state, "sort", when(c.Sort != "id", c.Sort), "brief", "true")
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES PENDING BACKLOG", func(c *admin.ClientEntry) []string {
-		node := cmp.Or(c.NodeName, c.Node)
-		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, node, when(c.State == admin.Offline, expiry(c.Expires))}
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, clientNode(c), when(c.State == admin.Offline, expiry(c.Expires))}
 		if b := c.Backlog; b != nil {
 			return append(row, number(b.Messages), byteSize(b.Bytes))
 		}

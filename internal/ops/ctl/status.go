@@ -68,9 +68,10 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	e.API.TakeNotes() // they say that the overview omits the nodes that follow
 	var nodes []admin.Node
 	if err := e.API.Get(ctx, "/nodes", nil, &nodes); err != nil {
-		return err
+		e.note("note: The other nodes cannot be listed: %v", err)
+		return result
 	}
-	return cmp.Or(e.write("\n"), e.printCluster(nodes, false), result)
+	return cmp.Or(e.write("\n"), e.printCluster(nodes, o.Problems), result)
 }
 
 // Stats is the stats command.

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,7 +27,7 @@ const topInterval = 2 * time.Second
 
 // Help returns the text that is printed after the usage line.
 func (*Top) Help() string {
-	return "Queries the running node. LAG is the number of log records by which a client is behind, " +
+	return "Queries the running node, or all nodes of a cluster. LAG is the number of log records by which a client is behind, " +
 		"including records of other topics. UNACKED is the number of messages that it has not acknowledged."
 }
 
@@ -38,7 +37,8 @@ type topStats struct {
 	Nodes    []admin.Node   `json:"nodes"`
 	Clients  []admin.Busy   `json:"clients"`
 
-	notes []string // about the nodes that Clients does not cover
+	allNodes bool
+	notes    []string // about the nodes that Clients does not cover
 }
 
 // Execute implements Command.
@@ -63,7 +63,7 @@ func (t *Top) Execute(ctx context.Context, e *Env) error {
 }
 
 func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client, node string) (*topStats, error) {
-	var found topStats
+	found := topStats{allNodes: node == admin.AllNodes}
 	by := map[string]string{"lag": admin.ByLag, "in": admin.ByReceived, "out": admin.BySent, "unacked": admin.ByUnacknowledged}[t.Sort]
 	if err := a.Get(ctx, "/overview", nil, &found.Overview); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client, node string) 
 		return nil, err
 	}
 	found.Nodes = slices.DeleteFunc(found.Nodes, func(n admin.Node) bool { return n.State == admin.NodeDead })
-	a.TakeNotes() // The first line says itself that it describes only this node.
+	a.TakeNotes() // The headline says what it covers.
 
 	query := params("by", by, "limit", fmt.Sprint(t.Count), "node", node)
 	err := a.Get(ctx, "/clients/top", query, &found.Clients)
@@ -85,21 +85,30 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client, node string) 
 	return &found, err
 }
 
+// headline returns the totals of the cluster if all nodes are selected, and otherwise the totals of
+// the node that answers.
+func (f *topStats) headline() string {
+	o := &f.Overview
+	nodes, remark := termtext.Plural(len(f.Nodes), "node"), when(len(f.Nodes) > 1, "(totals for "+o.Node+" only)")
+	load := admin.Load{Clients: o.Clients, Rates: o.Rates, Lag: o.Lag, Unacknowledged: o.Unacknowledged}
+	if t := o.Cluster; t != nil && f.allNodes {
+		nodes, load = t.Summary(), t.Load
+		remark = when(len(t.Omitted) > 0, "(totals omit "+t.OmittedLabels()+")")
+	}
+
+	figures := fmt.Sprintf("%s clients  in %s/s  out %s/s  lag %s  unacked %s", number(load.Clients),
+		perSecond(load.Rates.Received), perSecond(load.Rates.Sent), number(load.Lag), number(load.Unacknowledged))
+	dropped := when(load.Rates.Dropped > 0, "dropped "+perSecond(load.Rates.Dropped)+"/s")
+	return join("  ", nodes, figures, dropped, termtext.Escape(remark))
+}
+
 // String renders one screen.
 func (f *topStats) String() string {
 	var b strings.Builder
-	o := &f.Overview
-	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", termtext.Plural(len(f.Nodes), "node"), number(o.Clients),
-		perSecond(o.Rates.Received), perSecond(o.Rates.Sent), number(o.Lag), number(o.Unacknowledged))
-	if o.Rates.Dropped > 0 {
-		fmt.Fprintf(&b, "  dropped %s/s", perSecond(o.Rates.Dropped))
-	}
-	if len(f.Nodes) > 1 {
-		b.WriteString("  (totals for this node only)")
-	}
-	b.WriteString("\n")
-	for _, p := range o.Problems {
-		fmt.Fprintf(&b, "%s\n    %s\n", termtext.Escape(p.Text), termtext.Escape(p.Hint))
+	b.WriteString(f.headline() + "\n")
+	for _, p := range f.Overview.Problems {
+		text := when(len(f.Nodes) > 1, f.Overview.Node+": ") + p.Text
+		fmt.Fprintf(&b, "%s\n    %s\n", termtext.Escape(text), termtext.Escape(p.Hint))
 	}
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	if len(f.Clients) > 0 {
@@ -107,7 +116,7 @@ func (f *topStats) String() string {
 		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t"+when(f.Clients[0].NodeID != "", "NODE\t")+"  CLIENT")
 	}
 	for _, c := range f.Clients {
-		node := when(c.NodeID != "", termtext.Escape(cmp.Or(c.NodeName, c.NodeID))+"\t")
+		node := when(c.NodeID != "", termtext.Escape(nodeLabel(c.NodeID, c.NodeName))+"\t")
 		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s  %s\n",
 			perSecond(c.Received), perSecond(c.Sent), number(c.Lag), number(c.Unacknowledged), node, termtext.Escape(c.ID))
 	}

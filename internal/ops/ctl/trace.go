@@ -144,7 +144,7 @@ func (c *traceShow) Execute(ctx context.Context, e *Env) error {
 		for _, s := range m.Steps {
 			after := fmt.Sprintf("%.3fms", s.Time.Sub(m.Steps[0].Time).Seconds()*1000)
 			details := join("; ", s.Detail, when(s.Kind == "stored", m.Place))
-			add(cmp.Or(s.NodeName, s.NodeID), fmt.Sprint(i+1), timestamp(&s.Time), after, m.Topic, s.Kind, s.Client, qos(s.QoS), details)
+			add(nodeLabel(s.NodeID, s.NodeName), fmt.Sprint(i+1), timestamp(&s.Time), after, m.Topic, s.Kind, s.Client, qos(s.QoS), details)
 		}
 	}
 	return e.write(t.flush())
