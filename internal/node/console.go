@@ -111,6 +111,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o.Settings = n.settings.list
 	if n.rocketmq != nil {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.rocketmq.SessionLog().Members
+		o.IsLogCurrent = n.rocketmq.SessionLog().IsCurrent
 		o.Console, o.ConsoleLocal = n.announcedConsole()
 		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self

@@ -25,7 +25,7 @@ type NodeRecord struct {
 	ID     uint64
 	Fate   NodeFate
 	Seen   time.Time // when this node last read one of its heartbeats
-	Fenced time.Time // when this node read its fence
+	Fenced time.Time // when this node read its fence; zero if it did not, and assumes NodeLeft
 	TooOld bool      // its version does not use the Channel
 
 	// TimedOut is when this node last read, in any queue, that the same run was declared dead. A

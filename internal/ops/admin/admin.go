@@ -99,6 +99,8 @@ type Options struct {
 	ReadDelays func() []store.ReadDelay
 	// Peers is sessionlog.Core.Members. It is nil on a standalone node.
 	Peers func() (others []store.NodeRecord, current bool)
+	// IsLogCurrent is sessionlog.Core.IsCurrent. It may be nil.
+	IsLogCurrent func() bool
 	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
 	// node.
 	PeerID func() uint64

@@ -12,7 +12,8 @@ const minClientsPerNode = 100
 // Clients returns a page of the clients of all nodes, with at most one request to the others.
 //
 // Usually the store decides which clients are on the page, and their nodes only look up their
-// connections. The nodes have to search if the filter or the order depends on the connections.
+// connections. The nodes have to search if the filter or the order depends on the connections, or
+// if the store is out of date.
 func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, error) {
 	if c.IsStandalone() {
 		return c.local.Clients(q)
@@ -23,7 +24,8 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 	}
 
 	var missing []MissingNode
-	mustSearch := l.nodesMatch() || l.nodesRank()
+	isStale := c.local.opts.IsLogCurrent != nil && !c.local.opts.IsLogCurrent()
+	mustSearch := isStale || l.nodesMatch() || l.nodesRank()
 	if mustSearch {
 		missing = l.searchNodes(ctx, q.After)
 	}
@@ -45,7 +47,7 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 
 	c.nameNodes(p.Clients, owners)
 	p.Coverage, p.Notes = c.coverageWithout(missing), append(p.Notes, l.describeGaps(missing)...)
-	if len(missing) > 0 && l.nodesMatch() {
+	if len(missing) > 0 && (isStale || l.nodesMatch()) {
 		p.TotalIs = Minimum
 	}
 	return p, nil

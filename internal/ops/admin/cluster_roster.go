@@ -44,6 +44,8 @@ const (
 const nodeTimedOut = "node timed out"
 
 const (
+	// overdueAfter is when the next announcement should have arrived.
+	overdueAfter = peers.Interval + time.Second
 	// staleAfter tolerates the loss of two announcements in a row.
 	staleAfter = 3*peers.Interval + time.Second
 	// introductionTime is how long a new node is asked although it has not announced itself yet.
@@ -148,6 +150,9 @@ func (r *roster) observe(records []store.NodeRecord, current bool, now time.Time
 		case e.state(now) == nodeStopped && !e.reported && (e.status.Stopping || !e.isFresh(now)):
 			e.reported = true
 			changes = append(changes, nodeChange{eventNodeStopped, e.ref(now)})
+		// A node that dies before its first heartbeat never gets a fence.
+		case current && !isListed && e.record.Seen.IsZero() && e.state(now) == NodeRunning && now.Sub(e.heardAt) > overdueAfter:
+			delete(r.entries, run)
 		case isListed || e.isFresh(now):
 		// An impaired node has left the log, so its announcements are its only heartbeats.
 		case e.state(now) == NodeImpaired && now.Sub(r.deafAt) > reconnectTime:
@@ -176,6 +181,7 @@ func (r *roster) noteFence(rec store.NodeRecord, now time.Time) []nodeChange {
 	}
 	wasListed := !e.record.Seen.IsZero()
 	e.record, e.since = rec, now
+	e.reported = rec.Fenced.IsZero() // Nobody here saw how it ended, so there is nothing to report.
 	if rec.Fate != store.NodeDead || !wasListed {
 		return nil
 	}

@@ -35,6 +35,8 @@ func (s *rosterScript) step(word string) {
 		s.log[last].TimedOut = s.now
 	case "heartbeat":
 		s.log[last].Seen = s.now
+	case "reload":
+		s.log[last].Fenced = time.Time{}
 	case "backdate":
 		s.log[last].Fenced = s.now.Add(-time.Hour)
 	case "vanish", "outage":
@@ -61,7 +63,8 @@ func TestRoster(t *testing.T) {
 		{"join 1s 9s", "silent", "", "has not announced"},
 		{"old 1s", "old", "", "too old"},
 		{"announce 1s", "running", "", ""},
-		{"announce 1m", "", "", ""},
+		{"announce 7s", "", "", ""},
+		{"join leave reload announce 1s 1m", "", "", ""}, // a late announcement
 		{"join announce 1s 2h", "silent", "", "no announcement"},
 		{"join announce 1s outage 2h", "silent", "", "no announcement"},
 		{"join announce 1s vanish 1m", "", "", ""},

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Members lists the other nodes for operators, including the IDs whose fence this node has read.
+// Members lists the other nodes for operators, including the IDs that have been fenced.
 // current is false if this node cannot read its own heartbeats, so that the list may be outdated.
 //
 // The list comes from a single queue, because a node can have different process IDs in different
@@ -23,7 +23,7 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 			chosen = table
 		}
 		for _, p := range table.peers {
-			if p.fenced && fences[p.process].fate != store.NodeLeft {
+			if p.fate != store.NodeAlive && fences[p.process].fate != store.NodeLeft {
 				fences[p.process] = p
 			}
 			if run := store.RunOf(p.process); p.fate == store.NodeDead && p.fencedAt.After(timeouts[run]) {
@@ -36,6 +36,9 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 		if fence, found := fences[p.process]; found && c.overrules(&fence, &p) {
 			p.fate, p.fencedAt = fence.fate, fence.fencedAt
 		}
+		if p.fenced && p.fate == store.NodeAlive { // a stored view does not say who fenced a node
+			p.fate = store.NodeLeft
+		}
 		all = append(all, store.NodeRecord{
 			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: p.last != none && p.rules < channelRules,
 			TimedOut: timeouts[store.RunOf(p.process)],
@@ -43,6 +46,23 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 	}
 	slices.SortFunc(all, func(a, b store.NodeRecord) int { return cmp.Compare(a.ID, b.ID) })
 	return all, chosen.current
+}
+
+// IsCurrent reports whether this node reads its own heartbeats in every queue. Otherwise, its view
+// may lack clients that have connected to other nodes.
+func (c *Core) IsCurrent() bool {
+	for q := range c.queues {
+		if !c.queues[q].isCurrent() {
+			return false
+		}
+	}
+	return true
+}
+
+func (qu *queue) isCurrent() bool {
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	return qu.readsOwnHeartbeatsLocked(qu.opts.Now())
 }
 
 // overrules reports whether a process's fence in one queue says more than its entry p in another.
@@ -72,8 +92,7 @@ func (qu *queue) copyNodeTable() nodeTable {
 	table := nodeTable{readAt: qu.heartbeats.lastReadAt, current: qu.readsOwnHeartbeatsLocked(qu.opts.Now())}
 	self := store.RunOf(qu.writer.nodeID(qu.number))
 	for id, p := range qu.peers {
-		// a snapshot does not say who fenced a node
-		if store.RunOf(id) == self || (p.fenced && p.fate == store.NodeAlive) {
+		if store.RunOf(id) == self {
 			continue
 		}
 		entry := *p
