@@ -52,12 +52,13 @@ type process struct {
 	needsRepair  bool   // the next startup has the flag --repair
 	restoreOrder func() // not nil while the node runs without orderedGroups
 
-	host   *memnet.Host
-	config *config.Config
-	reload chan *config.Config
-	cancel context.CancelFunc
-	exited chan struct{}
-	err    error // valid once exited is closed
+	current *incarnation
+	host    *memnet.Host
+	config  *config.Config
+	reload  chan *config.Config
+	cancel  context.CancelFunc
+	exited  chan struct{}
+	err     error // valid once exited is closed
 
 	running   atomic.Pointer[node.Node]
 	reloading atomic.Int64 // the reloads that have not finished
@@ -139,6 +140,9 @@ func (b *broker) breakRocketMQ(s step) {
 	case !b.clustered:
 		b.w.skip("the broker is standalone")
 		return
+	case s.has("channel"):
+		b.breakChannel(s)
+		return
 	case s.has("lag"):
 		slowDown := func(delay time.Duration) { b.rocketmq.cluster.SlowDownReaders("MQTT_SYS_RETAINED", delay) }
 		slowDown(4 * time.Second)
@@ -183,7 +187,7 @@ func (p *process) loadConfig() *config.Config {
 		set = append(set, p.w.consumerSettings()...)
 	}
 	if p.clustered {
-		set = append(set, p.rocketmq.settings()...)
+		set = append(set, p.rocketmq.settings(p.nodeName())...)
 	}
 	if p.restoreOrder != nil {
 		set = slices.DeleteFunc(set, func(s string) bool { return strings.HasPrefix(s, "orderedGroups=") })
@@ -197,7 +201,7 @@ func (p *process) start() {
 	if p.clustered {
 		p.repair() // startup waits for RocketMQ
 	}
-	cfg := p.loadConfig()
+	cfg, launched := p.loadConfig(), p.w.now()
 	p.counters = counters{readAt: p.w.now()}
 	p.reloading.Store(1) // startup also ends with a call of Ready
 	log := slog.New(slog.DiscardHandler)
@@ -232,18 +236,21 @@ func (p *process) start() {
 	}
 	p.needsRepair = false
 	p.starts = append(p.starts, at(p.w.now()))
+	p.beginIncarnation(launched)
 	p.runHandler()
 }
 
 // stop shuts the node down, or cuts its power.
 func (p *process) stop(crash bool) {
 	p.collectDrops()
+	p.current.ready.to, p.current.killed = p.w.now(), crash
 	if crash {
 		p.host.Unplug()
 		p.disk.Crash()
 	}
 	p.cancel()
 	p.w.block("shutdown", func() { <-p.exited })
+	p.current.alive.to = p.w.now()
 	p.stopHandler()
 	lostPower := p.lostPower()
 	p.reprieve()

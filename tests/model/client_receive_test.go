@@ -53,7 +53,7 @@ func (c *client) handle(h mqtt.Header, body []byte) {
 	case mqtt.SUBACK, mqtt.UNSUBACK:
 		c.onSuback(decode(c, &mqtt.Suback{Type: h.Type}, h, body))
 	case mqtt.DISCONNECT:
-		decode(c, new(mqtt.Disconnect), h, body)
+		c.conn.reason = decode(c, new(mqtt.Disconnect), h, body).Code
 		c.hangUp(closed)
 	case mqtt.PUBREL:
 		id := decode(c, &mqtt.Ack{Type: h.Type}, h, body).PacketID

@@ -91,7 +91,7 @@ func (c *client) connect(s step) {
 		c.giveUpSession()
 		c.mustClean = false // a clean MQTT 3 session has ended with its connection
 	}
-	conn := &connection{opened: since(c.w.now()), ended: at(never), resumes: c.session, clean: c.mustClean}
+	conn := &connection{opened: since(c.w.now()), ended: at(never), resumes: c.session, node: c.node.current, clean: c.mustClean}
 	c.conn, c.connections = conn, append(c.connections, conn)
 	p := &mqtt.Connect{
 		Version: c.version, ClientID: []byte(c.name), CleanStart: conn.clean, SessionExpiry: wholeSeconds(c.expiry),

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -220,8 +221,11 @@ func (w *world) discard(p *plan, s step) {
 	}
 	defer w.beginReset(p)()
 	r := &rewind{span: since(w.now()), target: c.String(), discards: true}
-	r.confirmed = b.node(s).manage("DELETE", "/client?id="+url.QueryEscape("$bridge/"+c.label()), "")
-	b.finishRewind(r, 0)
+	a := b.node(s).forward("DELETE", "/client?id="+url.QueryEscape("$bridge/"+c.label()), "")
+	r.confirmed = a.err == nil
+	if !errors.Is(a.err, errOutOfReach) {
+		b.finishRewind(r, 0)
+	}
 }
 
 // restoreConsumers configures the removed consumers again, so that they deliver their backlogs.

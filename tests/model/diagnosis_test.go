@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -46,15 +45,14 @@ func (w *world) diagnose(s step) {
 		if c.conn != nil && len(c.withheld) > 0 {
 			d.withheld[c.name] = c.withheldSince
 		}
-		d.causes[c.name] = c.node.explain("", c.name)
+		d.causes[c.name] = b.node(s).explain("", c.name, c.node)
 	}
-	for _, p := range b.nodes {
-		for _, c := range where(w.consumers, func(c *consumer) bool { return !c.isRemoved() }) {
-			d.causes[c.label()] += p.explain("", "$bridge/"+c.label())
-		}
+	for _, c := range where(w.consumers, func(c *consumer) bool { return !c.isRemoved() }) {
+		d.causes[c.label()] = b.node(s).explain("", "$bridge/"+c.label(), b.nodes...)
 	}
 	d.to = w.now()
 	w.expectDiagnosis(s, d)
+	b.survey()
 }
 
 // expectDiagnosis checks the options with which a script says what it expects.
@@ -93,19 +91,28 @@ func (w *world) listProblems() *diagnosis {
 	return d
 }
 
-func (p *process) explain(topic, client string) (cause string) {
-	var e struct{ Cause, Unknown string }
+// explain returns the cause that the node finds. If a fault keeps it from asking the others, the
+// operator follows its advice and asks the owners of the client.
+func (p *process) explain(topic, client string, owners ...*process) (cause string) {
+	var e struct {
+		Cause, Unknown string
+		Coverage       *nodeCoverage
+	}
+	began := p.w.now()
 	p.query("/explain?"+url.Values{"topic": {topic}, "client": {client}}.Encode(), &e)
 	p.w.tracef("explain says %+v", e)
+
+	if e.Coverage.isPartial() && p.mayLackAnswers(span{began, p.w.now()}) {
+		for _, owner := range where(owners, func(other *process) bool { return other != p }) {
+			e.Cause += owner.explain(topic, client)
+		}
+	}
 	return e.Cause
 }
 
 // query decodes the response to a GET request, which may fail only while a node is down.
 func (p *process) query(path string, response any) bool {
-	body, err := p.api("GET", path, nil)
-	if err == nil {
-		err = json.Unmarshal(body, response)
-	}
+	err := p.get(path, response)
 	if !p.outages.extend(p.grace()).overlaps(at(p.w.now())) {
 		p.w.must("ask for a diagnosis", err)
 	}

@@ -116,6 +116,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addUsers(seed, with, without)
 	g.addDiagnoses(seed, with, without)
 	g.addCompaction(seed, with, without)
+	g.addAnyNode(seed, with, without)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

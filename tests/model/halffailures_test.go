@@ -45,12 +45,12 @@ func (b *broker) breakBroker(s step) {
 	switch s.verb() {
 	case "break-slave":
 		target.LoseSlave(cmp.Or(s.seconds("for"), 3*time.Second))
-		b.repairs = append(b.repairs, b.w.record(&b.faults), target.Repair)
+		b.repairs = append(b.repairs, b.w.record(&b.faults, &b.brokerFaults), target.Repair)
 	case "break-writes":
 		target.FillDisk()
-		b.repairs = append(b.repairs, b.beginOutage(), target.Repair)
+		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.brokerFaults), target.Repair)
 	case "break-path":
-		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.node(s).pathCuts))
+		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.node(s).pathCuts, &b.brokerFaults))
 		// If no client insists on that node, the fault excuses nothing after the grace period.
 		end := b.w.record(&b.faults, &b.outages, &b.unreachable)
 		if s.has("avoided") {

@@ -47,6 +47,7 @@ type history struct {
 type site struct {
 	name      string
 	clustered bool
+	membership
 
 	faults      spans // a node was down, or something that it depends on
 	outages     spans // a node was down, or could not reach RocketMQ
@@ -95,10 +96,18 @@ type device struct {
 	grants      []grant
 	bans        spans
 	purges      []purge
-	kicks       spans // the operator disconnected it
+	kicks       spans // the operator may have disconnected it
+	actions     []action
 	absences    spans // it was not connected, not reading or not acknowledging
 	connections []*connection
 	sessions    []*session
+}
+
+// An action is a request to disconnect a device, or to delete its session.
+type action struct {
+	span
+	request string
+	err     error
 }
 
 // A purge is a ban with that option.
@@ -118,6 +127,7 @@ type connection struct {
 	connack *mqtt.Connack // nil if none arrived
 	session *session      // nil unless the connection was accepted
 	resumes *session      // the session that the client asked for
+	node    *incarnation
 	clean   bool
 	will    *message
 	login   *login // nil unless the device has a stored user
@@ -125,6 +135,7 @@ type connection struct {
 
 	ended  span // contains the moment at which the broker saw the end
 	ending ending
+	reason mqtt.ReasonCode // in the broker's DISCONNECT
 }
 
 type ending int

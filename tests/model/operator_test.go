@@ -8,12 +8,19 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
-var errNoTarget = errors.New("no such session, connection or ban")
+// A request that fails with one of these errors has had no effect, and never will.
+var (
+	errNoTarget   = errors.New("no such session, connection or ban")
+	errOutOfReach = errors.New("the target's node cannot be asked")
+)
+
+var blamesNode = regexp.MustCompile(`connected to another node|is not covered`)
 
 func (w *world) request(port uint16, method, path string, body []byte) (response []byte, err error) {
 	r, err := http.NewRequest(method, fmt.Sprint("http://", memnet.Loopback(port), path), bytes.NewReader(body))
@@ -28,9 +35,12 @@ func (w *world) request(port uint16, method, path string, body []byte) (response
 		}
 		defer res.Body.Close()
 		response, err = io.ReadAll(res.Body)
-		if res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict {
+		switch isRefused := res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict; {
+		case isRefused && blamesNode.Match(response):
+			err = fmt.Errorf("%w: %s", errOutOfReach, response)
+		case isRefused:
 			err = fmt.Errorf("%w: %s", errNoTarget, response)
-		} else if res.StatusCode >= http.StatusMultipleChoices {
+		case res.StatusCode >= http.StatusMultipleChoices:
 			err = fmt.Errorf("%s: %s", res.Status, response)
 		}
 	})
@@ -53,18 +63,51 @@ func (p *process) manage(method, path, body string) bool {
 	return err == nil
 }
 
-func (c *client) kick() {
-	defer c.w.record(&c.kicks)()
-	c.node.manage("POST", "/client/disconnect", fmt.Sprintf(`{"id":%q}`, c.name))
+// forward is like manage, for an action that the node may have to pass on to another one.
+func (p *process) forward(method, path, body string) action {
+	a := action{span: at(p.w.now()), request: method + " " + path}
+	_, a.err = p.api(method, path, []byte(body))
+	a.to = p.w.now()
+	if !errors.Is(a.err, errNoTarget) && !p.disturbed(a.span) && !p.mayLackAnswers(a.span) {
+		p.w.must("act on a client", a.err)
+	}
+	return a
 }
 
-func (c *client) deleteSession() {
+func (a action) isRefused() bool {
+	return errors.Is(a.err, errNoTarget) || errors.Is(a.err, errOutOfReach)
+}
+
+// undergo sends an action on the client to the step's node. One that is refused excuses nothing.
+func (c *client) undergo(s step, method, path, body string) action {
+	a := c.w.brokerOf(c.site).node(s).forward(method, path, body)
+	c.actions = append(c.actions, a)
+	if !a.isRefused() {
+		c.kicks = append(c.kicks, a.span)
+	}
+	if a.err == nil { // the next step must not hide a connection that has survived
+		c.w.runUntil(c.site.lag()+pause, func() bool { return c.conn == nil || c.stalled != never })
+	}
+	return a
+}
+
+func (c *client) kick(s step) {
+	c.undergo(s, "POST", "/client/disconnect", fmt.Sprintf(`{"id":%q}`, c.name))
+}
+
+func (c *client) deleteSession(s step) {
+	a := c.undergo(s, "DELETE", "/client?id="+c.name, "")
+	if a.isRefused() {
+		return
+	}
+
 	defer c.w.record(&c.kicks)()
-	deleted := c.node.manage("DELETE", "/client?id="+c.name, "")
 	c.hangUp(lost)
-	c.node.finishOverdueAction()
+	if a.err != nil {
+		c.node.finishOverdueAction()
+	}
 	c.giveUpSession()
-	c.mustClean = !deleted
+	c.mustClean = a.err != nil
 }
 
 func (c *client) ban(s step) {

@@ -29,6 +29,7 @@ func check(h *history) []finding {
 	}
 	for _, d := range o.devices {
 		o.checkConnections(d)
+		o.checkActions(d)
 		for _, s := range d.sessions {
 			o.checkDeliveries(s)
 			o.checkResends(s)
@@ -50,6 +51,7 @@ func check(h *history) []finding {
 		o.checkGroups(site)
 		o.checkCounters(site)
 		o.checkPublishers(site)
+		o.checkNodes(site)
 	}
 	o.checkCommands()
 	o.checkBridge()

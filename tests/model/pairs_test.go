@@ -17,12 +17,12 @@ type pair struct{ step, with string }
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path"
-	clusterSteps    = clusterFaults + ",promote,lose-users," + compactionSteps
+	clusterSteps    = clusterFaults + ",promote,lose-users,show," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
-	{standaloneSteps, "rocketmq,half-failures,compaction," + clusterFaults, "a node on RocketMQ has no log of its own"},
+	{standaloneSteps, "rocketmq,half-failures,compaction,any-node," + clusterFaults, "a node on RocketMQ has no log of its own"},
 	{clusterSteps, "disk,retention,damage", "these features need the embedded log"},
 	{clusterSteps, "clock", "the clocks of a cluster must be synchronized"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},

@@ -5,13 +5,17 @@ import (
 	"sort"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
-const usersTopic = "MQTT_SYS_USERS"
+const (
+	usersTopic  = "MQTT_SYS_USERS"
+	nodeTimeout = 4 * time.Second
+)
 
 // rocketMQ is testkit's in-memory cluster on the model's network.
 type rocketMQ struct {
@@ -19,6 +23,7 @@ type rocketMQ struct {
 	host     *memnet.Host
 	cluster  *testkit.FakeCluster
 	failover string
+	channel  channel
 
 	hasRetired bool // one of the two brokers is read-only or gone
 }
@@ -41,14 +46,16 @@ func startRocketMQ(w *world) *rocketMQ {
 		r.failover = "never"
 	}
 	for _, b := range r.cluster.Brokers {
-		b.Hook = searchByTime(b)
+		search := searchByTime(b)
+		b.Hook = func(req *remotingtest.Request) bool { return search(req) || r.channel.intercept(b, req) }
 	}
 	return r
 }
 
-func (r *rocketMQ) settings() []string {
+func (r *rocketMQ) settings(nodeName string) []string {
 	return []string{
-		"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=127.0.0.1", "nodeTimeout=4s", "queueFailover=" + r.failover,
+		"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=" + nodeName,
+		"nodeTimeout=" + nodeTimeout.String(), "queueFailover=" + r.failover,
 	}
 }
 

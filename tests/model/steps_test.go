@@ -41,6 +41,8 @@ import (
 //	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq [reads]                make RocketMQ unreachable, or only its messages unreadable
 //	break-rocketmq lag                    make the views of the retained messages fall behind
+//	break-rocketmq channel [for=SECONDS]  store the frames between the nodes that late
+//	break-rocketmq channel denied         withdraw the rights to their topic
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node
@@ -150,7 +152,9 @@ func (w *world) dispatch(s step) {
 //	ask [want=STATE]                      get its receipts for the latest messages
 //	catch-up                              subscribe to $SYS/caught-up, if connected
 //	deny [read=LEVELS] [write=LEVELS]     allow everything except these first-level topics
-//	kick, delete, ban [purge], unban      the operator's actions
+//	ban [purge], unban                    the operator's actions, through the client's node
+//	kick, delete [node=N]                 the same through any node
+//	show [node=N]                         look it up, explain it, and list the clients and nodes
 func (c *client) perform(s step) {
 	if c.conn == nil && slices.Contains([]string{"disconnect", "vanish", "stall", "resume"}, s.verb()) {
 		c.w.skip("the client is offline")
@@ -183,10 +187,12 @@ func (c *client) perform(s step) {
 		c.askForMarker()
 	case "deny":
 		c.w.access.deny(c.device, s)
+	case "show":
+		c.show(s)
 	case "kick":
-		c.kick()
+		c.kick(s)
 	case "delete":
-		c.deleteSession()
+		c.deleteSession(s)
 	case "ban":
 		c.ban(s)
 	case "unban":
@@ -299,6 +305,7 @@ func (w *world) drain() {
 		w.brokers[0].auditUsers()
 	}
 	for _, b := range w.brokers {
+		b.survey()
 		b.listMessages()
 		b.auditTags()
 		b.auditTimes()

@@ -1,0 +1,172 @@
+package model
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// membership is what the nodes of a cluster did, and what they said about each other.
+type membership struct {
+	incarnations []*incarnation
+	rosters      []roster
+	sightings    []sighting
+
+	brokerFaults  spans // a RocketMQ broker was slow, full, or unreachable for one node
+	channelFaults spans // the nodes' topic was slow or forbidden, or may still have seemed so
+}
+
+// An incarnation is a node of a cluster from one startup to the next shutdown or crash.
+type incarnation struct {
+	*machine
+	name   string
+	id     nodeID // its first one
+	alive  span   // includes its startup and shutdown
+	ready  span
+	killed bool
+}
+
+func (n *incarnation) String() string { return fmt.Sprintf("%s (%s)", n.name, n.id) }
+
+type nodeID string
+
+// is follows docs/design/nodes.md: all IDs of an incarnation share their low 40 bits.
+func (id nodeID) is(n *incarnation) bool {
+	a, errA := strconv.ParseUint(string(id), 16, 64)
+	b, errB := strconv.ParseUint(string(n.id), 16, 64)
+	return errA == nil && errB == nil && (a^b)%(1<<40) == 0
+}
+
+// A roster is a response to GET /nodes.
+type roster struct {
+	span
+	via     *incarnation
+	entries []rosterEntry
+}
+
+type rosterEntry struct {
+	ID                      nodeID
+	NodeName, State, Reason string
+}
+
+// A sighting is what one response said about the connection of a device.
+type sighting struct {
+	span
+	via    *incarnation
+	path   string
+	device *device
+
+	node     nodeID // empty unless the device was reported as connected
+	coverage *nodeCoverage
+	failure  error
+}
+
+type nodeCoverage struct {
+	Complete       bool
+	Nodes, Missing []nodeRef
+}
+
+type nodeRef struct {
+	NodeID nodeID
+	Reason string
+}
+
+func (c *nodeCoverage) isPartial() bool { return c != nil && !c.Complete }
+
+func (s sighting) String() string {
+	return fmt.Sprintf("GET %s on %v at %v has %s on the node %q, with the coverage %+v and the error %v",
+		s.path, s.via, s.from, s.device.name, s.node, s.coverage, s.failure)
+}
+
+// nodeName stays the same across restarts, so a dead node has the name of its successor.
+func (p *process) nodeName() string { return fmt.Sprint("node-", p.port) }
+
+// beginIncarnation records a node that has just become ready.
+func (p *process) beginIncarnation(launched instant) {
+	p.current = &incarnation{machine: &p.machine, name: p.nodeName(), alive: since(launched), ready: since(p.w.now())}
+	if p.clustered {
+		p.incarnations = append(p.incarnations, p.current)
+		p.current.id = p.listNodes()[0].ID
+	}
+}
+
+func (p *process) listNodes() []rosterEntry {
+	r := roster{span: at(p.w.now()), via: p.current}
+	p.w.must("list the nodes", p.get("/nodes", &r.entries))
+	p.w.tracef("node %d lists %v", p.port, r.entries)
+	r.to = p.w.now()
+	p.rosters = append(p.rosters, r)
+	return r.entries
+}
+
+func (p *process) get(path string, response any) error {
+	body, err := p.api("GET", path, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, response)
+}
+
+// survey asks every node of a cluster for the nodes and the clients.
+func (b *broker) survey() {
+	if !b.clustered {
+		return
+	}
+	for _, p := range b.nodes {
+		p.listNodes()
+		p.listClients("/clients?listener=tcp") // only their nodes know their listeners
+	}
+}
+
+// show looks for a client in all the ways that an operator has.
+func (c *client) show(s step) {
+	p := c.w.brokerOf(c.site).node(s)
+	if !p.clustered {
+		c.w.skip("the broker is standalone")
+		return
+	}
+
+	p.locate("/client?id="+c.name, c.device)
+	p.listClients("/clients")
+	p.locate(explainPath+c.name, c.device)
+	p.survey()
+}
+
+// The node in the response to explainPath has run the checks, even if the client is offline.
+const explainPath = "/explain?client="
+
+func (p *process) locate(path string, d *device) {
+	var found struct {
+		NodeID   nodeID
+		Coverage *nodeCoverage
+	}
+	began := p.w.now()
+	err := p.get(path, &found)
+	if errors.Is(err, errNoTarget) {
+		err = nil
+	}
+	p.sightings = append(p.sightings, sighting{span{began, p.w.now()}, p.current, path, d, found.NodeID, found.Coverage, err})
+}
+
+func (p *process) listClients(path string) {
+	type entry struct {
+		ID     string
+		NodeID nodeID
+	}
+	var page struct {
+		Clients  []entry
+		Coverage *nodeCoverage
+	}
+	began := p.w.now()
+	err := p.get(path, &page)
+
+	for _, c := range p.clients() {
+		s := sighting{span{began, p.w.now()}, p.current, path, c.device, "", page.Coverage, err}
+		if i := slices.IndexFunc(page.Clients, func(e entry) bool { return e.ID == c.name }); i >= 0 {
+			s.node = page.Clients[i].NodeID
+		}
+		p.sightings = append(p.sightings, s)
+	}
+}
