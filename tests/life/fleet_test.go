@@ -160,16 +160,18 @@ func (d *device) work() {
 	second.vanish()
 }
 
-// serve answers a request, and an operator then looks at it and deletes its session.
+// serve answers a request. An operator on the other node then looks at it, disconnects it, and
+// deletes its session.
 func (d *device) serve() {
 	c := d.home.connect(d.id, mqtttest.Persistent)
 	c.subscribe(d.topic("rpc"))
 	d.other.api("POST", "/request", `{"topic":%q,"payload":"request","timeout":60,"responseTopic":"reply-%s/{id}"}`,
 		d.topic("rpc"), d.id)
-	d.home.api("GET", "/client?id="+d.id, "")
-	d.home.api("GET", "/explain?topic="+d.topic("rpc"), "")
-	c.disconnect()
-	d.home.api("DELETE", "/client?id="+d.id, "")
+	d.other.api("GET", "/client?id="+d.id, "")
+	d.other.api("GET", "/explain?client="+d.id+"&topic="+d.topic("rpc"), "")
+	d.other.api("POST", "/client/disconnect", `{"id":%q}`, d.id)
+	d.home.connect(d.id, mqtttest.Persistent)
+	d.other.api("DELETE", "/client?id="+d.id, "")
 }
 
 // roam reconnects before its old connections have ended, and finally starts a clean session.
