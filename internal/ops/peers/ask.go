@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -134,7 +135,9 @@ func (e *Exchange) await(ctx context.Context, c *call) (reason string) {
 			continue
 		}
 
-		if err := e.sendRequest(ctx, c, left); err != nil {
+		// The timeout may interrupt a repeat, which says nothing about the channel.
+		err := e.sendRequest(ctx, c, left)
+		if err != nil && (repeatAt.IsZero() || !errors.Is(err, context.DeadlineExceeded)) {
 			reason = "the request may not have reached it: " + err.Error()
 		}
 		repeatAt = time.Now().Add(repeatInterval)
