@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"io"
@@ -39,6 +40,11 @@ func (f frame) id() uint32 {
 func (f frame) isSend() bool {
 	return f.isBinary() && slices.Contains([]uint16{10, 310, 320}, binary.BigEndian.Uint16(f[prefixSize:]))
 }
+
+// isPull reports whether f is a PULL_MESSAGE request.
+func (f frame) isPull() bool { return f.isBinary() && binary.BigEndian.Uint16(f[prefixSize:]) == 11 }
+
+func (f frame) names(topic string) bool { return bytes.Contains(f, []byte(topic)) }
 
 type frameReader struct{ *bufio.Reader }
 

@@ -22,8 +22,9 @@ type Relay struct {
 	// Namesrv is the address that the node must use for the name server.
 	Namesrv string
 
-	listeners []net.Listener
-	running   sync.WaitGroup
+	channelTopic string
+	listeners    []net.Listener
+	running      sync.WaitGroup
 
 	mu      sync.Mutex
 	links   map[*link]struct{}
@@ -32,6 +33,8 @@ type Relay struct {
 	muted   bool          // the stall affects only responses
 	delay   time.Duration
 	sends   sendFault
+
+	traffic, channelTraffic Traffic
 }
 
 // link is a connection from the node, paired with the relay's corresponding connection to RocketMQ.
@@ -39,8 +42,9 @@ type link struct {
 	node, server net.Conn
 
 	// Guarded by Relay.mu.
-	pending map[uint32]bool // IDs of unanswered send requests; true if the request was held
-	held    []byte
+	requests map[uint32]request // unanswered, by ID
+	pending  map[uint32]bool    // IDs of unanswered send requests; true if the request was held
+	held     []byte
 	// requests were held, so the connection to RocketMQ stays open after the node's connection
 	// closes
 	detach bool
@@ -49,7 +53,7 @@ type link struct {
 // New starts a relay for a cluster with one broker. It is closed when the test ends.
 func New(t testing.TB, c *rocketmqtest.Cluster) *Relay {
 	t.Helper()
-	r := &Relay{links: map[*link]struct{}{}}
+	r := &Relay{channelTopic: c.SystemTopicPrefix() + "NODES", links: map[*link]struct{}{}}
 	t.Cleanup(r.close)
 	broker, own := c.Broker(0).Addr, porttest.Addr(t)
 	if len(own) != len(broker) { // the length of a frame must not change
@@ -88,7 +92,7 @@ func (r *Relay) serve(node net.Conn, to string, responses filter) {
 		_ = node.Close()
 		return
 	}
-	l := &link{node: node, server: server, pending: map[uint32]bool{}}
+	l := &link{node: node, server: server, requests: map[uint32]request{}, pending: map[uint32]bool{}}
 	defer r.remove(l)
 	if !r.add(l) {
 		return
@@ -133,6 +137,7 @@ func (r *Relay) forward(l *link, src, dst net.Conn, keep filter) {
 		}
 		var out []byte
 		for _, f := range frames {
+			r.count(l, f, src == l.server)
 			out = append(out, keep(l, f)...)
 		}
 		r.waitForNetwork(src == l.server)

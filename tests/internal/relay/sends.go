@@ -40,7 +40,8 @@ func (r *Relay) setSendMode(mode sendMode) <-chan struct{} {
 }
 
 func (r *Relay) filterRequest(l *link, f frame) frame {
-	if !f.isSend() {
+	// An announcement must not pass for the message that a test is waiting for.
+	if !f.isSend() || f.names(r.channelTopic) {
 		return f
 	}
 	r.mu.Lock()
