@@ -54,8 +54,14 @@ func TestUsers(t *testing.T) {
 // A topic with the name of the users' RocketMQ topic is an ordinary MQTT topic.
 func TestUsersAreHiddenFromClients(t *testing.T) {
 	t.Parallel()
+	requireHiddenTopic(t, "USERS", func(n *userNode, secretName string) { n.revoke(n.set(secretName)) })
+}
+
+// requireHiddenTopic checks that clients can neither read nor write a system topic. writeRecord
+// must put a name into that topic.
+func requireHiddenTopic(t *testing.T, suffix string, writeRecord func(n *userNode, secretName string)) {
 	c := rocketmqtest.Shared(t)
-	name := c.SystemTopicPrefix() + "USERS"
+	name := c.SystemTopicPrefix() + suffix
 	n := startUserNode(t, willOptions(c, broker.NoFailover(), "delayedPublish=true"))
 	device := n.set("device")
 	var readers []*mqtttest.Client
@@ -64,8 +70,9 @@ func TestUsersAreHiddenFromClients(t *testing.T) {
 		reader.Subscribe(filter, 1)
 		readers = append(readers, reader)
 	}
-	const secretName = "name-in-a-record"
-	n.revoke(n.set(secretName))
+	const secretName = "zq7-xw9-kv3" // is like no other text, so compression leaves it intact
+	writeRecord(n, secretName)
+	testutil.Eventually(t, "the topic has the record", func() bool { return strings.Contains(readTopic(t, c, name), secretName) })
 
 	const payload = "sent-by-a-client"
 	hello := device.hello("writer")
@@ -85,19 +92,26 @@ func TestUsersAreHiddenFromClients(t *testing.T) {
 			}
 		}
 	}
-	if stored := readUsersTopic(t, c); !strings.Contains(stored, secretName) || strings.Contains(stored, payload) {
+	if stored := readTopic(t, c, name); strings.Contains(stored, payload) {
 		t.Errorf("the topic must hold the records and nothing else: %q", stored)
 	}
 }
 
-// readUsersTopic returns the first messages on the first broker.
-func readUsersTopic(t *testing.T, c *rocketmqtest.Cluster) string {
+// readTopic returns the messages in a topic's first queue on the first broker.
+func readTopic(t testing.TB, c *rocketmqtest.Cluster, topic string) string {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
 	defer client.Close()
-	pull := remoting.PullRequest{Topic: c.SystemTopicPrefix() + "USERS", MaxMsgs: 32}
-	result, err := client.PullSync(t.Context(), c.Broker(0).Addr, &pull)
+	end, err := client.MaxOffset(t.Context(), c.Broker(0).Addr, topic, 0)
 	testutil.Must(t, err)
-	return string(result.Body)
+
+	var all []byte
+	for pull := (remoting.PullRequest{Topic: topic, MaxMsgs: 32}); pull.Offset < end; {
+		result, err := client.PullSync(t.Context(), c.Broker(0).Addr, &pull)
+		testutil.Must(t, err)
+		all = append(all, result.Body...)
+		_, pull.Offset = result.Outcome(pull.Offset)
+	}
+	return string(all)
 }
