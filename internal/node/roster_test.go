@@ -67,7 +67,7 @@ func (n *listedNode) expect(after time.Duration, states string, events ...string
 	time.Sleep(after)
 	var gotStates, gotEvents []string
 	for _, e := range slices.Backward(n.Node().Admin().Events(admin.EventQuery{What: "node ", Limit: 50}).Events) {
-		gotEvents = append(gotEvents, strings.TrimPrefix(e.What, "node "))
+		gotEvents = append(gotEvents, strings.TrimPrefix(e.What, "another node "))
 	}
 
 	var all []admin.Node

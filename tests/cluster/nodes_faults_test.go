@@ -43,7 +43,7 @@ func TestFaultyNodesAreNamed(t *testing.T) {
 	for _, command := range []string{"nodes", "status"} {
 		op.await(command, 0, "mqtt-1 .*certificate.* expired", "differs +aclFile", `rules \w+ on mqtt-2 \S+\n`, "mqtt-3 .* dead")
 	}
-	op.await("events", 0, "node died.*mqtt-3")
+	op.await("events", 0, "another node died.*mqtt-3")
 	for _, n := range []*broker.Broker{healthy, expired, lax} {
 		testutil.Eventually(t, "each node logs the death and the difference", func() bool {
 			return strings.Contains(n.Log(), "deadNodeName=mqtt-3") && strings.Contains(n.Log(), "key=aclFile")
@@ -51,7 +51,7 @@ func TestFaultyNodesAreNamed(t *testing.T) {
 	}
 
 	lax.Stop()
-	op.await("events", 0, "node stopped.*mqtt-2")
+	op.await("events", 0, "another node stopped.*mqtt-2")
 	testutil.Eventually(t, "the node and its difference are gone", func() bool {
 		got := op.run("nodes")
 		return got.matches(0, "mqtt-3 .* dead") && !got.matches(0, "mqtt-2|aclFile")
@@ -109,7 +109,7 @@ func TestNodesAnswerWithOneBroker(t *testing.T) {
 		testutil.Must(t, c.Broker(down).Start())
 		op.await("nodes", 0, "mqtt-0 .* healthy", "mqtt-1 .* healthy")
 	}
-	if got := op.run("events"); got.status != 0 || got.matches(0, "node died") {
+	if got := op.run("events"); got.status != 0 || got.matches(0, "another node died") {
 		t.Error(got)
 	}
 }

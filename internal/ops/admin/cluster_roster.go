@@ -34,14 +34,14 @@ func (s NodeState) Text() string {
 
 // The values of Event.What for the changes of other nodes.
 const (
-	eventNodeDied     = "node died"
-	eventNodeStopped  = "node stopped"
-	eventNodeReturned = "node returned"
+	eventNodeDied     = "another node died"
+	eventNodeStopped  = "another node stopped"
+	eventNodeReturned = "another node returned"
 )
 
 // nodeTimedOut is the change of a node that was declared dead in only some queues. It is logged,
 // but is not an event.
-const nodeTimedOut = "node timed out"
+const nodeTimedOut = "another node timed out"
 
 const (
 	// overdueAfter is when the next announcement should have arrived.

@@ -52,7 +52,7 @@ func (s *rosterScript) step(word string) {
 		}
 		s.now = s.now.Add(wait)
 		for _, change := range s.observe(s.log, !s.outage, s.now) {
-			s.events = append(s.events, strings.TrimPrefix(change.what, "node "))
+			s.events = append(s.events, strings.TrimPrefix(change.what, "another node "))
 		}
 	}
 }
