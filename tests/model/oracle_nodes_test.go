@@ -41,11 +41,15 @@ func (s *site) mayMissFrames(during span) bool {
 	return s.logFaults().overlaps(during) || s.channelFaults.overlaps(during)
 }
 
-// mayBeFenced reports whether n may have been cut off from a broker for long enough to be declared
-// dead. Its clients then count as offline, although it may not have disconnected them yet.
+// mayBeFenced reports whether n may have been declared dead because it could not write heartbeats.
+// Its clients then count as offline, although it may not have disconnected them yet. If the other
+// nodes could not write either, that can happen only when the fault ends.
 func (s *site) mayBeFenced(n *incarnation, during span) bool {
+	const silence = nodeTimeout - timerSlack
 	return slices.ContainsFunc(n.pathCuts, func(cut span) bool {
-		return span{cut.from + nodeTimeout - timerSlack, cut.to + s.grace()}.overlaps(during)
+		return span{cut.from + silence, cut.to + s.grace()}.overlaps(during)
+	}) || slices.ContainsFunc(slices.Concat(s.unreachable, s.brokerFaults), func(fault span) bool {
+		return fault.to-fault.from >= silence && span{fault.to, fault.to + s.grace()}.overlaps(during)
 	})
 }
 
