@@ -126,6 +126,7 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	if connect.Will != nil {
 		s.WillAt = willAt
 	}
+	t.discoverQueues(s)
 	// The subscriptions may have changed since the search. Voiding Sent2 is the only step that a
 	// full disk refuses, so it precedes the others.
 	err = t.locate(ctx, filtersToRewind(s))

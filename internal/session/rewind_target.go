@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
@@ -46,6 +47,26 @@ func (t *rewindTarget) wallTime(clock *store.Clock) time.Time {
 	return clock.ToWall(t.since)
 }
 
+// discoverQueues makes the store look up the unknown queues in which s has a position. The client's
+// node may have a newer route than this one, and a position that locate misses would not move.
+func (t *rewindTarget) discoverQueues(s *store.Session) {
+	known := map[store.Queue]bool{}
+	for _, q := range t.log.Queues("#") {
+		known[q] = true
+	}
+
+	positions := slices.Clone(s.Cursor)
+	for sub := range s.Filters() {
+		positions = append(positions, sub.Start...)
+	}
+	for _, p := range positions {
+		if !known[p.Queue] {
+			known[p.Queue] = true
+			_, _ = t.log.At(p.Queue, t.since) // locate decides whether an unavailable queue matters
+		}
+	}
+}
+
 // locate adds the filters to byFilter. It fails if any of their queues is unavailable, because the
 // rewind would be incomplete.
 func (t *rewindTarget) locate(ctx context.Context, filters []string) error {
@@ -57,13 +78,19 @@ func (t *rewindTarget) locate(ctx context.Context, filters []string) error {
 		}
 	}
 	for _, filter := range filters {
-		if _, known := t.byFilter[filter]; !known {
+		if !t.isLocated(filter) {
 			if err := t.locateFilter(ctx, filter, query); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// isLocated reports whether byFilter has a position in each known queue of a filter.
+func (t *rewindTarget) isLocated(filter string) bool {
+	positions, found := t.byFilter[filter]
+	return found && !slices.ContainsFunc(t.log.Queues(filter), func(q store.Queue) bool { return !cursor.Has(positions, q) })
 }
 
 func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *store.Query) error {
