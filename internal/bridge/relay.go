@@ -64,6 +64,7 @@ type relay struct {
 
 	unpublished string // the current state, if this broker has refused to store it
 	republishAt time.Time
+	ownership   store.Waiter // nil unless notifyPhase is waiting for the store
 
 	// when the remote broker last sent anything but PINGRESP, or was sent a message
 	active     time.Time
@@ -171,6 +172,8 @@ func (r *relay) run(ctx context.Context, past downtime) error {
 			r.dial(ctx)
 		case result := <-r.dialed:
 			r.finishDial(result)
+		case result := <-r.ownership:
+			r.handleOwnership(result.Err)
 		case <-r.ping.C:
 			r.now = time.Now()
 			if r.link.remote != nil {
@@ -290,7 +293,7 @@ func (r *relay) tick() {
 		r.saveNow = true
 	}
 	if r.unpublished != "" && !r.now.Before(r.republishAt) {
-		r.notifyLocal(r.unpublished)
+		r.notifyPhase()
 	}
 	r.pacer.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
@@ -348,7 +351,7 @@ func (r *relay) stop() {
 	if r.successor != nil {
 		_ = r.successor.nc.Close()
 	}
-	if r.draining && r.phase == consumer.Connected {
+	if r.draining && (r.phase == consumer.Connected || r.ownership != nil) {
 		r.notifyLocal("0")
 	}
 	if r.dialed != nil {
@@ -383,8 +386,34 @@ func (r *relay) enter(next consumer.State, err error) {
 	if next == consumer.Connected && was != consumer.Connected {
 		r.Session.LimitQueue(true) // for the messages that were queued during the outage
 		r.Session.Queue.Apply(false)
+	}
+	if (next == consumer.Connected) != (was == consumer.Connected) {
+		r.notifyPhase()
+	}
+}
+
+// notifyPhase publishes whether the bridge is connected. In a cluster, a "0" waits until the store
+// has confirmed that this node owns the session. A node that is cut off from RocketMQ loses its
+// connection when another node takes over, and its late "0" would replace the new owner's "1".
+func (r *relay) notifyPhase() {
+	switch {
+	case r.config.Notifications == NotifyNone:
+	case r.phase == consumer.Connected:
 		r.notifyLocal("1")
-	} else if next != consumer.Connected && was == consumer.Connected {
+	case !r.Options.Store.Clustered():
+		r.notifyLocal("0")
+	case r.ownership == nil:
+		r.ownership = r.Session.ConfirmOwner()
+	}
+}
+
+func (r *relay) handleOwnership(err error) {
+	r.ownership = nil
+	switch {
+	case r.phase == consumer.Connected: // the bridge has reconnected in the meantime
+	case err != nil:
+		r.unpublished, r.republishAt = "0", time.Now().Add(republishInterval)
+	default:
 		r.notifyLocal("0")
 	}
 }

@@ -118,6 +118,14 @@ func (c *Consumer) PublishState(name, payload string) *mqtt.Error {
 	return fault
 }
 
+// ConfirmOwner starts a write that succeeds only if this node still owns the session. It changes
+// nothing, because it removes a fact that no session has.
+func (c *Consumer) ConfirmOwner() store.Waiter {
+	result := store.NewWaiter()
+	c.m.opts.Store.Change(&store.Change{Kind: store.Unsubscribe, Client: c.id, Subscription: store.Fact("none")}, result, 0)
+	return result
+}
+
 // SaveFacts adds some facts and then removes others, and waits until the changes are durable. After
 // an error or a crash, any of them may have been made.
 func (c *Consumer) SaveFacts(add, remove []string) error {
