@@ -91,6 +91,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 	}
 	files := t.TempDir()
 	for _, c := range [][2]string{
+		{"topics top --sort bytes", "fleet/7/set"}, // first, while the message is still recent
 		{"status", "Health healthy"},
 		{"stats --span day clients --json", `"values":{"clients":`},
 		{"nodes", "NODE SELF LAST-SEEN"},
@@ -118,7 +119,6 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"topics fleet set", "fleet/7/set 1"},
 		{"topics tree fleet", "fleet/7/ 1 1 1"},
 		{"topics show fleet/7/set", "Payload on"},
-		{"topics top --sort bytes", "fleet/7/set"},
 		{"retained", "1 2 B dev-1 - on"},
 		{"retained get fleet/7/set --json", `"payload":"on"`},
 		{"messages recent fleet/+/set", "fleet/7/set 1 yes 2 B dev-1 - on"},
