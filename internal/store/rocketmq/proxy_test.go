@@ -2,7 +2,6 @@ package rocketmq
 
 import (
 	"errors"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -152,9 +151,6 @@ func TestFailedTieredReadSkipsNothing(t *testing.T) {
 
 // After a change of master, each proxy finds the new one on its own timer.
 func TestLateProxyGetsNoNodeFenced(t *testing.T) {
-	// Many timers of both nodes are due at the same instants; see syncutil.After.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-
 	synctest.Test(t, func(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 1, "MQTT_DEFAULT")
 		early, late := f.StartProxy(t), f.StartProxy(t)
