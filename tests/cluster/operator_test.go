@@ -105,7 +105,7 @@ func (op operator) await(command string, status int, patterns ...string) {
 		got = op.run(command)
 		attempts++
 		return got.matches(status, patterns...)
-	}, func() string { return got.String() })
+	}, func() string { return fmt.Sprintf("attempt %d of %v", attempts, got) })
 	op.t.Logf("attempt %d of %v", attempts, got)
 }
 
