@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/chromedp"
-
 	"github.com/rocketmqtt/rocketmqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
@@ -114,7 +112,8 @@ func TestTestClient(t *testing.T) {
 	testutil.Must(t, os.WriteFile(acl, []byte("topic fleet/#\n"), 0o600))
 	br := startBrowser(t, map[string]string{"aclFile": acl, "consolePassword": "secret", "consoleAddress": "127.0.0.1"})
 	br.open("/try")
-	br.do(chromedp.SendKeys(chromedp.CSS(`[name="name"]`), "admin"), chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "secret\r"))
+	br.enter("name", "admin")
+	br.enter("password", "secret\r")
 	br.waitForText("not connected")
 	br.waitUntil(`document.querySelector('[name="id"]').value !== ""`)
 	br.fill(`[name="id"]`, "page")

@@ -208,8 +208,10 @@ func TestFlow(t *testing.T) {
 	br.waitForText("No recent messages")
 	br.client("sensor").Publish("fleet/7/temp", "21.5", 1)
 	br.waitForText("21.5") // the page refreshes by itself
-	br.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"),
-		chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
+	br.do(chromedp.Click(chromedp.CSS("details.publish summary")))
+	br.enter("topic", "fleet/7/set")
+	br.enter("payload", "on\r")
+	br.do(chromedp.Click(chromedp.CSS("details.publish button")))
 	br.waitForText("The message was published.")
 	for string(mqtttest.Await[mqtt.Publish](pump).Topic) != "fleet/7/set" {
 	}
@@ -352,9 +354,10 @@ func TestLogin(t *testing.T) {
 	br.open("/clients")
 	br.waitForText("Log in")
 	br.screenshot("login")
-	br.do(chromedp.SendKeys(chromedp.CSS(`[name="name"]`), "admin"), chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "wrong\r"))
+	br.enter("name", "admin")
+	br.enter("password", "wrong\r")
 	br.waitForText("Wrong user name or password")
-	br.do(chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "correct horse\r"))
+	br.enter("password", "correct horse\r")
 	br.waitForText("No clients are connected")
 	br.waitUntil(`(document.querySelector(".who button").click(), true)`)
 	br.waitForText("Log in")

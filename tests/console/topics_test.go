@@ -53,6 +53,15 @@ func (br *browser) click(text string) {
 		.filter((e) => (e.ariaLabel ?? e.textContent).includes(%q)).slice(0, 1).map((e) => e.click()).length > 0`, text))
 }
 
+// enter types text into a form field. A script focuses the field, because the driver's node IDs
+// become invalid when a page finishes loading.
+func (br *browser) enter(field, text string) {
+	br.t.Helper()
+	br.waitUntil(fmt.Sprintf(`document.readyState === "complete" &&
+		[...document.querySelectorAll('main [name=%q]')].some((e) => (e.focus(), e === document.activeElement))`, field))
+	br.do(chromedp.KeyEvent(text))
+}
+
 // waitUntil waits until a JavaScript expression is true.
 func (br *browser) waitUntil(expression string) {
 	br.t.Helper()
@@ -98,7 +107,7 @@ func TestClearBranch(t *testing.T) {
 	br := startBrowser(t, nil)
 	br.populateTopics()
 	br.open("/topics")
-	br.do(chromedp.SendKeys(chromedp.CSS(`main [name="search"]`), "PUMP state\r"))
+	br.enter("search", "PUMP state\r")
 	br.waitForText("130 matching topics")
 	br.open("/topics?branch=fleet/")
 	br.click("Next page")

@@ -40,22 +40,21 @@ func TestProvisioning(t *testing.T) {
 	testutil.Must(t, os.WriteFile(accounts, []byte("factory:"+hash+":provisioner\n"), 0o600))
 	br := startBrowser(t, map[string]string{"login": "users", "consoleUsers": accounts, "consoleAddress": "127.0.0.1"})
 	br.menuEntries = 1
-	enter := func(field, text string) { br.do(chromedp.SendKeys(chromedp.CSS(`[name="`+field+`"]`), text)) }
 	br.open("/")
-	enter("name", "factory")
-	enter("password", "pw\r")
+	br.enter("name", "factory")
+	br.enter("password", "pw\r")
 	br.waitForText("0 MQTT users")
-	enter("username", "0-first\r")
+	br.enter("username", "0-first\r")
 	br.waitForText("Add this user?")
-	enter("password", "chosen\r")
+	br.enter("password", "chosen\r")
 	br.waitForText("The user was added.")
-	enter("username", oddUser+"\r")
+	br.enter("username", oddUser+"\r")
 	br.click("Add user")
 	old := br.connectWithShownPassword("old")
 
 	find := func() {
 		br.open("/users")
-		enter("search", "c+d <\r")
+		br.enter("search", "c+d <\r")
 		br.waitUntil(`document.querySelectorAll("tbody tr").length === 1`)
 	}
 	find()
