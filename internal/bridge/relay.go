@@ -393,7 +393,7 @@ func (r *relay) enter(next consumer.State, err error) {
 }
 
 // notifyPhase publishes whether the bridge is connected. In a cluster, a "0" waits until the store
-// has confirmed that this node owns the session. A node that is cut off from RocketMQ loses its
+// has confirmed that this node owns the session. A node that cannot reach RocketMQ loses its
 // connection when another node takes over, and its late "0" would replace the new owner's "1".
 func (r *relay) notifyPhase() {
 	switch {

@@ -62,7 +62,7 @@ type Exchange struct {
 	clock    clock
 	lastID   atomic.Uint64 // of the announcements and requests
 	stats    Stats
-	panicLog rate.Sometimes // package throttle would cut off the stack
+	panicLog rate.Sometimes // package throttle would truncate the stack
 
 	reads, actions *lane
 
