@@ -1,5 +1,5 @@
 // Package systemd reports the state of a Type=notify service to systemd, as described in
-// sd_notify(3). It does nothing if the process was not started by systemd.
+// sd_notify(3). It also reads a service's unit, so that commands can use the same settings.
 package systemd
 
 import (
@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Service sends this process's state to systemd. It is safe for concurrent use.
+// Service sends this process's state to systemd, and does nothing if systemd has not started the
+// process. It is safe for concurrent use.
 type Service struct {
 	log    *slog.Logger
 	socket string // empty if systemd does not expect notifications

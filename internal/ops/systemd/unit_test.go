@@ -1,0 +1,83 @@
+package systemd
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestReadUnit(t *testing.T) {
+	etc, lib := t.TempDir(), t.TempDir()
+	write := func(path, text string) {
+		testutil.Must(t, os.MkdirAll(filepath.Dir(path), 0o750))
+		testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	}
+	read := func() *Unit { return ReadUnit("a.service", []string{etc, lib}) }
+
+	write(etc+"/a.service.d/10-early.conf", "[Service]\nExecStart=/bin/early\nGroup=early\n")
+	if u := read(); u != nil {
+		t.Fatalf("a drop-in file without a unit yields %+v", u)
+	}
+
+	write(lib+"/a.service", "[Service]\nExecStart=/bin/a\nUser=a\nWorkingDirectory=-%S/a\nEnvironment=GONE=1\n[Install]\nUser=no\n")
+	write(lib+"/a.service.d/10-early.conf", "[Service]\nUser=hidden\n")
+	write(lib+"/a.service.d/notes.txt", "[Service]\nUser=ignored\n")
+	write(lib+"/a.service.d/20-late.conf", "[Service]\r\nExecStart=\r\n"+
+		"ExecStart = /bin/a \\\n# note\n  --conf \"/my conf\" $MORE --set x=${X}\n"+
+		"Environment=\nEnvironment=X=unit 'MORE=-v -q'\nEnvironmentFile=-"+etc+"/*.env\nEnvironmentFile=-/missing\n")
+	write(etc+"/secrets.env", "X=100%\n")
+	want := &Unit{
+		Command: []string{"/bin/a", "--conf", "/my conf", "-v", "-q", "--set", "x=100%"}, User: "a", Group: "early",
+		Environment: map[string]string{"X": "100%", "MORE": "-v -q"}, WorkingDirectory: "/var/lib/a",
+	}
+	if got := read(); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+
+	write(etc+"/a.service", "")
+	if u := read(); u != nil {
+		t.Errorf("a masked unit yields %+v", u)
+	}
+}
+
+func TestPackagedUnit(t *testing.T) {
+	u := ReadUnit("rocketmqtt.service", []string{"../../../packaging"})
+	if u == nil || u.User != "rocketmqtt" || u.WorkingDirectory != "/var/lib/rocketmqtt" ||
+		!slices.Equal(u.Command, []string{"/usr/bin/rocketmqtt", "serve", "--conf", "/etc/rocketmqtt"}) {
+		t.Errorf("got %+v", u)
+	}
+}
+
+const environmentSample = "# A=comment\n; B=comment\nPLAIN=a b  \r\n  SPACED = x\nno assignment\nSINGLE='a \\\" #\nb'\n" +
+	"DOUBLE=\"a \\\"b\\\" \\n\\\nc\"\nINNER=a\"b\"\nJOINED=a\\\nb\\ \nEMPTY=\nBASE64=YQ==\nLAST=\"open"
+
+func TestEnvironmentFile(t *testing.T) {
+	want := map[string]string{
+		"PLAIN": "a b", "SPACED": "x", "SINGLE": "a \\\" #\nb", "DOUBLE": `a "b" \nc`, "INNER": `a"b"`, "JOINED": "ab ",
+		"EMPTY": "", "BASE64": "YQ==", "LAST": "open",
+	}
+	if got := parseEnvironmentFile(environmentSample); !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func FuzzUnit(f *testing.F) {
+	f.Add(environmentSample)
+	f.Add("[Service]\nExecStart=/bin/a \"b c\" $D ${E} \\\n f\nEnvironment=D=1 'E=2'\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		var s serviceSection
+		s.parse(text)
+		variables := parseEnvironmentFile(text)
+		expandVariables(s.command, variables)
+		for name, value := range variables {
+			if len(name)+len(value) >= len(text) {
+				t.Errorf("%q=%q is longer than its source", name, value)
+			}
+		}
+	})
+}
