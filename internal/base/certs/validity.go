@@ -83,6 +83,9 @@ func (c Chain) Problem(now time.Time) (expiring *health.Problem) {
 
 func (c Chain) describe(link *x509.Certificate, kind *health.Kind, event string, at time.Time) *health.Problem {
 	remedy := "renew it"
+	if command := c.RenewCommand(); command != "" {
+		remedy = "as the user that ran init, renew it with " + command
+	}
 	if link != c.links[0] {
 		event, remedy = fmt.Sprintf("the CA %q in its chain %s", link.Subject, event), "get a current chain from its issuer"
 	}
