@@ -1,6 +1,7 @@
 package config
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -146,6 +147,8 @@ func TestReview(t *testing.T) {
 		{[]string{"passwordFile=passwords"}, "with authentication by file, users, without TLS", "mqttPort=off"},
 		{[]string{"passwordFile=passwords"}, "every client may publish to and read every topic", "set aclFile"},
 		{[]string{"passwordFile=passwords", "aclFile=acl"}, "a user can take another user's client ID", "bindClientId=equal"},
+		{[]string{"passwordFile=passwords", "aclFile=acl-without-ids"}, "delete its offline session, but gains no topics", ""},
+		{[]string{"passwordFile=passwords", "httpAclUrl=http://localhost/"}, "permissions that depend on it", "bindClientId=equal"},
 		{
 			[]string{"passwordFile=passwords", "consolePort=9091"},
 			"consolePort 9091 is reachable from this machine only, without",
@@ -156,7 +159,7 @@ func TestReview(t *testing.T) {
 		{[]string{"NAMESRV_ADDR=h:9876"}, "RocketMQ is used without credentials", "rocketmqAccessKey"},
 	} {
 		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		review := c.Review()
+		review := c.Review(func(file string) bool { return filepath.Base(file) == "acl" })
 		i := slices.IndexFunc(review, func(e Exposure) bool { return strings.Contains(e.Text, tt.text) })
 		if i < 0 || !strings.Contains(review[i].Remedy, tt.remedy) || (review[i].Remedy == "") != (tt.remedy == "") {
 			t.Errorf("%q: %q; want %q", tt.set, review, tt.text)

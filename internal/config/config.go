@@ -358,7 +358,7 @@ func (c *Config) LocalIP() netip.Addr {
 // HealthIsLocalOnly reports whether clients can connect from other machines while metrics and
 // health checks are only reachable from this one.
 func (c *Config) HealthIsLocalOnly() bool {
-	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.acceptsRemoteClients()
+	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.AcceptsRemoteClients()
 }
 
 const (

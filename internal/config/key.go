@@ -20,7 +20,7 @@ func confFiles() []string { return []string{ConnectConf, ServiceConf, MetaConf} 
 type Key struct {
 	Name    string
 	Aliases []string // alternative names
-	// conf file that the key belongs in; the other files are accepted too
+	// conf file whose sample lists the key; any of the files may set it
 	File    string
 	Default string // in conf file syntax; if empty, Doc explains the default
 	Allowed string // description of the accepted values

@@ -101,7 +101,7 @@ func TestListenerWarnings(t *testing.T) {
 
 func TestReportsCoverNamedListeners(t *testing.T) {
 	c, r := mustLoad(t, withListener("mqttPort=off mqttWsPort=off @port=1 @passwordFile=p @aclFile=acl listener.b.socket=s"))
-	got := fmt.Sprint(r.Access, c.Review())
+	got := fmt.Sprint(r.Access, c.Review(func(string) bool { return true }))
 	for _, want := range []string{
 		"password in p (listener a)", "Clients on listener a may publish to and read the topics that acl allows",
 		"listener.a.port 1 is reachable from the network", "set listener.a.certFile",

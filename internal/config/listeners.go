@@ -169,7 +169,7 @@ func (l *loader) checkProxyCertificates(key string, on bool, balancers []netip.P
 func (l *loader) warnIfOnlyLocal() {
 	c := l.config
 	chosen := slices.ContainsFunc(c.AllListeners(), func(one *Listener) bool { return l.isSet(one.Key("bindAddress")) })
-	if l.isSet("allowAnonymous") && c.Auth.AllowAnonymous && !l.isSet("bindAddress") && !chosen && !c.acceptsRemoteClients() {
+	if l.isSet("allowAnonymous") && c.Auth.AllowAnonymous && !l.isSet("bindAddress") && !chosen && !c.AcceptsRemoteClients() {
 		l.warnOnlyLocal("allowAnonymous", "bindAddress")
 	} else if l.reasons["bindAddress"] == usersStayLocal && !chosen {
 		l.warnOnlyLocal("login", "bindAddress")
@@ -244,7 +244,7 @@ func (c *Config) needsConsolePassword() bool {
 		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !l.IsPredefined() && l.restrictsClients() })
 }
 
-// acceptsRemoteClients reports whether clients on other machines can connect.
-func (c *Config) acceptsRemoteClients() bool {
+// AcceptsRemoteClients reports whether clients on other machines can connect.
+func (c *Config) AcceptsRemoteClients() bool {
 	return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !onLoopback(l.BindAddress) })
 }

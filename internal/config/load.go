@@ -14,6 +14,7 @@ type Options struct {
 	DataDir string   // like --set dataDir=..., but with a higher precedence
 	Set     []string // "key=value"
 	Environ []string // "NAME=value", as returned by os.Environ
+	WorkDir string   // the base of a relative dataDir; if empty, dataDir stays relative
 
 	// Functions names what a program that embeds the broker decides by itself.
 	Functions Functions
@@ -52,6 +53,8 @@ type Report struct {
 	Ignored         []string // Java proxy keys that were set but have no effect, with the reasons
 	JavaDifferences []string // differences from the Java proxy, if the files were written for it
 	Warnings        []string // likely mistakes
+
+	set []string // the keys that a source has set
 }
 
 // Load reads, validates and completes a configuration. The Report is never nil. If the
@@ -74,17 +77,31 @@ func Load(o Options) (*Config, *Report, error) {
 	return l.config, l.report, nil
 }
 
-// load does the work of Load. A non-nil noQUIC is the reason to turn the predefined QUIC listener
-// off.
-func load(o Options, noQUIC error) *loader {
-	l := &loader{
+// DataDir returns dataDir even if other keys are invalid, so that commands can still reach a broker
+// whose files are being edited. ok is false if a source cannot be read, because it might set the
+// key.
+func DataDir(o Options) (dir string, ok bool) {
+	l := newLoader(o)
+	layers := l.layers(o)
+	if len(l.errs) > 0 {
+		return "", false
+	}
+	l.applyLayers(layers, o.WorkDir)
+	return l.config.Store.DataDir, true
+}
+
+func newLoader(o Options) *loader {
+	return &loader{
 		keys:     Keys(),
 		config:   &Config{Auth: Auth{Functions: o.Functions}},
 		report:   &Report{Warnings: slices.Clone(o.Warnings)},
 		settings: map[string]setting{},
 		reasons:  map[string]string{},
 	}
-	layers := l.layers(o)
+}
+
+// applyLayers gives each key its value.
+func (l *loader) applyLayers(layers [][]setting, workDir string) {
 	l.declareSections(layers)
 	l.index = index(l.keys)
 	l.applyDefaults()
@@ -92,6 +109,16 @@ func load(o Options, noQUIC error) *loader {
 		l.applyLayer(layer)
 	}
 	l.apply()
+	if workDir != "" {
+		l.config.Store.DataDir = resolve(workDir, l.config.Store.DataDir)
+	}
+}
+
+// load does the work of Load. A non-nil noQUIC is the reason to turn the predefined QUIC listener
+// off.
+func load(o Options, noQUIC error) *loader {
+	l := newLoader(o)
+	l.applyLayers(l.layers(o), o.WorkDir)
 	if noQUIC != nil {
 		l.turnOffQUIC(noQUIC)
 	}
@@ -172,9 +199,6 @@ func (l *loader) applyLayer(layer []setting) {
 		if k == nil {
 			l.reportUnknown(s)
 			continue
-		}
-		if s.file != "" && s.file != k.File {
-			l.warn("%s: %s belongs in %s, but is applied anyway", s.from, s.key, k.File)
 		}
 		if before, twice := here[k.Name]; twice {
 			l.warn("%s: %s was already set (%s); using this value", s.from, s.key, before)
@@ -335,6 +359,7 @@ func (l *loader) reportValues() {
 		source := "default"
 		if s, ok := l.settings[k.Name]; ok {
 			source = s.from
+			l.report.set = append(l.report.set, k.Name)
 		}
 		if why, ok := l.reasons[k.Name]; ok {
 			source = why

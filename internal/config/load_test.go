@@ -369,9 +369,8 @@ func TestWarnings(t *testing.T) {
 	}
 	conf := confDir(t, ConnectConf, "store=embedded\n", ServiceConf, "store=embedded\n")
 	_, r := mustLoad(t, Options{ConfDir: conf})
-	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "store belongs in service.conf") ||
-		!strings.Contains(r.Warnings[1], "connect.conf:1); using this value") {
-		t.Errorf("key in the wrong file: %q", r.Warnings)
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "connect.conf:1); using this value") {
+		t.Errorf("key in two files: %q", r.Warnings)
 	}
 }
 

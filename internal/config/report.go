@@ -3,9 +3,15 @@ package config
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
+
+// OmitDefaults removes the keys that have their default values.
+func (r *Report) OmitDefaults() {
+	r.Values = slices.DeleteFunc(slices.Clone(r.Values), func(v Value) bool { return !slices.Contains(r.set, v.Key) })
+}
 
 // Write prints the effective configuration, followed by who can connect, the client limits, the
 // ignored keys, the differences from the Java proxy and the warnings. Secrets are masked.

@@ -13,13 +13,14 @@ import (
 type Exposure struct{ Text, Remedy string }
 
 // Review returns the security section of `rocketmqtt doctor`. It is based only on the
-// configuration, so it cannot take firewalls into account.
-func (c *Config) Review() (all []Exposure) {
+// configuration, so it cannot take firewalls into account. usesClientID reports whether an ACL file
+// has patterns with %c.
+func (c *Config) Review(usesClientID func(aclFile string) bool) (all []Exposure) {
 	for _, listener := range c.AllListeners() {
 		all = append(all, listener.review())
 	}
-	if c.acceptsRemoteClients() {
-		all = append(all, c.reviewAccess()...)
+	if c.AcceptsRemoteClients() {
+		all = append(all, c.reviewAccess(usesClientID)...)
 	}
 	forwarders := slices.Clone(c.Listeners.Forwarders)
 	for _, listener := range c.AllListeners() {
@@ -84,7 +85,7 @@ func (l *Listener) review() Exposure {
 }
 
 // reviewAccess reports the ways in which clients can interfere with each other.
-func (c *Config) reviewAccess() (all []Exposure) {
+func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exposure) {
 	listeners, logins := c.AllListeners(), c.AllMethods()
 	if open := namesOf(listeners, func(l *Listener) bool { return l.ACLFile == "" }); open != nil && !c.HasAuthorizer() {
 		e := Exposure{
@@ -97,15 +98,23 @@ func (c *Config) reviewAccess() (all []Exposure) {
 		all = append(all, e)
 	}
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
-	if unbound := namesOf(listeners, func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }); hasUsers &&
-		unbound != nil {
-		all = append(all, Exposure{
-			"bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID, " +
-				"access that client's %c topics and delete its offline session",
-			"set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID",
-		})
+	isUnbound := func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }
+	unbound := namesOf(listeners, isUnbound)
+	if !hasUsers || unbound == nil {
+		return all
 	}
-	return all
+
+	e := Exposure{Text: "bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID"}
+	const remedy = "set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID"
+	switch {
+	case slices.ContainsFunc(listeners, func(l *Listener) bool { return isUnbound(l) && usesClientID(l.ACLFile) }):
+		e.Text, e.Remedy = e.Text+", access that client's %c topics and delete its offline session", remedy
+	case c.HasAuthorizer() || slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP):
+		e.Text, e.Remedy = e.Text+", gain any permissions that depend on it and delete its offline session", remedy
+	default: // binding is not the right choice for phones and libraries that choose random IDs
+		e.Text += " and delete its offline session, but gains no topics (docs/guides/security.md#client-ids)"
+	}
+	return append(all, e)
 }
 
 // namesOf returns the names of the listeners that match.

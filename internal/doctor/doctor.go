@@ -138,7 +138,7 @@ func ExamineSettings(report *config.Report) (found []Finding) {
 
 // ExamineSecurity reports which ports are reachable from where, and how to fix unsafe settings.
 func ExamineSecurity(cfg *config.Config) (found []Finding) {
-	for _, e := range cfg.Review() {
+	for _, e := range cfg.Review(node.ACLUsesClientID) {
 		f := Finding{Text: "security: " + e.Text, Hint: e.Remedy}
 		if e.Remedy != "" {
 			f.Level = Doubtful

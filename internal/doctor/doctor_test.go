@@ -94,7 +94,7 @@ func TestExamine(t *testing.T) {
 			want: []string{"0 the local broker", "0 a test message"},
 		},
 		"missing password": {
-			set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent", throughStore},
+			set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "0 localhost:", throughStore},
 		},
 		"wrong password": {
 			set: []string{"passwordFile=" + passwords}, login: endpoint.Credentials{User: "alice", Password: "shut"},
@@ -154,6 +154,9 @@ func TestExamineHeldPort(t *testing.T) {
 		"for metrics":     {[]string{"exporterPort=" + webPort}, "another program holds exporterPort " + webPort},
 		"seen by the API": {[]string{othersPort, "exporterPort=off", "dataDir=" + running.Store.DataDir}, "2 another program holds"},
 		"seen by metrics": {[]string{othersPort, "exporterPort=" + running.Metrics.Port.String()}, "2 another program holds"},
+		"without a login": {
+			[]string{othersPort, "login=users", "exporterPort=" + running.Metrics.Port.String()}, "2 another program holds",
+		},
 		"cannot be known": {[]string{othersPort, "exporterPort=off"}, "1 cannot tell whether the broker is running"},
 	} {
 		cfg := configWithFreePorts(t, c.set...)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,9 @@ func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentia
 		return n.examineThroughAPI(ctx, Finding{Text: fmt.Sprintf(
 			"no test message was sent to %s: with bindClientId=%s, connecting would disconnect the user's own client", addr, binding)})
 	}
+	if n.isRunning() && login.User == "" && !admitsWithoutUser(l) {
+		return n.examineWithoutLogin(ctx, l)
+	}
 	if !n.isRunning() {
 		if version, _ := identifyProgram(ctx, l); version != "" && !strings.HasPrefix(version, "rocketmqtt ") {
 			return []Finding{heldPortFinding(l, version)}
@@ -70,6 +74,41 @@ func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentia
 		return []Finding{notDelivered(addr, describeFailure(err), checkLogHint)}
 	}
 	return n.examineRoundTrip(ctx, c, l)
+}
+
+// admitsWithoutUser reports whether doctor can log in by itself.
+func admitsWithoutUser(l *config.Listener) bool {
+	return l.AllowAnonymous || slices.Contains(l.Methods, auth.LoginSignature)
+}
+
+// examineWithoutLogin only opens a connection. A CONNECT would be refused, and repeated refusals
+// are a problem of the node, as if devices had lost their passwords. A TLS handshake alone would be
+// logged as a client that distrusts the certificate.
+func (n *localNode) examineWithoutLogin(ctx context.Context, l *config.Listener) []Finding {
+	network, addr := dialAddress(l)
+	nc, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err == nil {
+		defer func() { _ = nc.Close() }()
+		err = client.SendProxyHeader(nc, l.Balancers)
+	}
+	if err != nil {
+		return []Finding{notDelivered(addr, lastCause(err.Error()), "if the broker is running, "+sameConfigurationHint)}
+	}
+	if !n.awaitAccept(ctx) {
+		version, _ := identifyProgram(ctx, l)
+		return []Finding{heldPortFinding(l, version)}
+	}
+	return n.examineThroughAPI(ctx, Finding{Text: addr + " accepts connections; to test a login too, pass --user and --password"})
+}
+
+// awaitAccept reports whether the node may have accepted doctor's connection.
+func (n *localNode) awaitAccept(ctx context.Context) bool {
+	for until := time.Now().Add(identifyTimeout); n.isForeign(ctx, "", false); time.Sleep(pollInterval) {
+		if time.Now().After(until) {
+			return false
+		}
+	}
+	return true
 }
 
 // examineRoundTrip sends the test message over a connection that the broker has accepted.

@@ -250,7 +250,7 @@ func (n *localNode) socketFinding(sentence string) Finding {
 		Text: fmt.Sprintf("%s no node answers at %s: %s", sentence, node.SocketPath(n.cfg), lastCause(n.socketErr.Error())),
 	}
 	if errors.Is(n.socketErr, fs.ErrPermission) {
-		f.Hint = "run doctor as the broker's user, for example with sudo -u rocketmqtt"
+		f.Hint = "run doctor with sudo, or as the broker's user"
 	}
 	return f
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"crypto/tls"
+	"net"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -41,8 +42,13 @@ func (n *Node) watchConsoleTLS() (*tls.Config, error) {
 }
 
 func (n *Node) consoleURL() string {
-	if n.cfg.Console.CertFile != "" {
-		return "https://" + n.console.addr.String()
+	address := n.console.addr.String()
+	// A browser cannot open the address that stands for all interfaces.
+	if host, port, _ := net.SplitHostPort(address); net.ParseIP(host).IsUnspecified() {
+		address = net.JoinHostPort("localhost", port)
 	}
-	return "http://" + n.console.addr.String()
+	if n.cfg.Console.CertFile != "" {
+		return "https://" + address
+	}
+	return "http://" + address
 }

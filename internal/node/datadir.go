@@ -86,6 +86,18 @@ func logNewStore(dir string, log *slog.Logger) {
 	log.Info("creating a new, empty store", "dir", absolutePath(dir), "hint", hint)
 }
 
+// StoreMarker returns the path of a file that a node has created in dir, or "" if dir is not known
+// to be a data directory.
+func StoreMarker(dir string) string {
+	if was, _ := readStoreType(dir); was != "" {
+		return filepath.Join(dir, storeTypeFile)
+	}
+	if hasEmbeddedStore(dir) {
+		return filepath.Join(dir, local.LockFile)
+	}
+	return ""
+}
+
 // readStoreType returns the store that dir belongs to, or "" if there is none yet.
 func readStoreType(dir string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, storeTypeFile)) //nolint:gosec // the operator chose the path

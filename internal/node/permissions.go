@@ -56,6 +56,12 @@ func (n *Node) watchACL(path string, o *session.Options, listeners ...string) er
 	})
 }
 
+// ACLUsesClientID reports whether an ACL file has patterns with %c. The path may be empty.
+func ACLUsesClientID(path string) bool {
+	rules, err := loadACL(path)
+	return err != nil || rules.UsesClientID()
+}
+
 // ExplainPermissions describes what a client may do with a topic or topic filter, and which rule
 // decides each action. An empty user means an anonymous client. If listener is empty and the answer
 // depends on the listener, it is given for each one.
