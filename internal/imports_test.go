@@ -22,7 +22,7 @@ const module = "github.com/rocketmqtt/rocketmqtt/"
 // below it. A package may import its own group and the groups of lower layers.
 func layers() [][]string {
 	return [][]string{
-		{"internal/base", "docs"},
+		{"internal/base", "conf", "docs"},
 		{"internal/protocol"},
 		{"internal/store", "internal/access"},
 		{"internal/session"},
@@ -31,7 +31,7 @@ func layers() [][]string {
 		{"internal/bridge"},
 		{"internal/ops", "internal/config"},
 		{"internal/node"},
-		{"internal/doctor", "internal/tools"},
+		{"internal/doctor", "internal/setup", "internal/tools"},
 		{"cmd", "."},
 	}
 }

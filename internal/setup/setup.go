@@ -1,0 +1,210 @@
+// Package setup generates the files of rocketmqtt init: a configuration with TLS, passwords and
+// permissions. It writes nothing itself.
+package setup
+
+import (
+	"crypto"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// The names of the files, besides service.conf.
+const (
+	CAFile           = "ca.crt"
+	CAKeyFile        = "ca.key"
+	CertFile         = "mqtt.crt"
+	KeyFile          = "mqtt.key"
+	ACLFile          = "acl"
+	PasswordFile     = "passwords"
+	ConsoleUsersFile = "console-users"
+)
+
+// ConsoleUser is the name of the console's first user.
+const ConsoleUser = "admin"
+
+// iterations is the default of rocketmqtt passwd.
+const iterations = 10_000
+
+// Readers says who may read a file.
+type Readers int
+
+// The possible readers.
+const (
+	Owner    Readers = iota // not even the broker, if it runs as another user
+	Broker                  // and the owner
+	Everyone                // the file holds no secret
+)
+
+// File is a file of the conf directory.
+type File struct {
+	Name    string
+	Content []byte
+	Readers Readers
+}
+
+// Options describes a new broker.
+type Options struct {
+	DataDir string   // absolute
+	Hosts   []string // the names and addresses for the certificate; the first is its common name
+	User    string
+	Plain   bool // also serve MQTT without TLS
+	Now     time.Time
+}
+
+// Result is a new configuration. The files hold only hashes of the passwords.
+type Result struct {
+	Files                     []File // service.conf is the last, because it makes the others count
+	Password, ConsolePassword string
+}
+
+// Generate creates a CA, a certificate and the passwords.
+func Generate(o Options) (*Result, error) {
+	r := &Result{Password: rand.Text(), ConsolePassword: rand.Text()}
+	hash, err := auth.HashPassword(r.Password, iterations)
+	if err != nil {
+		return nil, err
+	}
+	consoleHash, err := auth.HashPassword(r.ConsolePassword, iterations)
+	if err != nil {
+		return nil, err
+	}
+
+	ca, err := certs.NewCA(o.Hosts[0], o.Now)
+	if err != nil {
+		return nil, err
+	}
+	caKey, err := certs.EncodeKey(ca.Key)
+	if err != nil {
+		return nil, err
+	}
+	identity, err := issue(ca, nil, o.Hosts, o.Now)
+	if err != nil {
+		return nil, err
+	}
+
+	r.Files = slices.Concat([]File{{CAKeyFile, caKey, Owner}, {CAFile, certs.EncodeCertificate(ca.Cert), Everyone}}, identity, []File{
+		{PasswordFile, fmt.Appendf(nil, "%s:%s\n", o.User, hash), Broker},
+		{ConsoleUsersFile, fmt.Appendf(nil, "%s:%s:%s\n", ConsoleUser, consoleHash, operator.Operator), Broker},
+		{ACLFile, fmt.Appendf(nil, aclTemplate, o.User), Broker},
+		{config.ServiceConf, serviceConf(o), Broker},
+	})
+	return r, nil
+}
+
+// issue returns the file of a new certificate. If key is nil, the file of a new key precedes it.
+func issue(ca *certs.CA, key crypto.Signer, hosts []string, now time.Time) (files []File, err error) {
+	if key == nil {
+		key, err = certs.NewServerKey()
+		if err != nil {
+			return nil, err
+		}
+		text, err := certs.EncodeKey(key)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, File{KeyFile, text, Broker})
+	}
+	cert, err := ca.Issue(key.Public(), hosts, now)
+	if err != nil {
+		return nil, err
+	}
+	return append(files, File{CertFile, certs.EncodeCertificate(cert), Everyone}), nil
+}
+
+// Renew issues the certificate in dir again, for its current hosts and the given ones. It keeps the
+// key, so that replacing one file completes the change. If the key is missing, it creates one.
+func Renew(dir, caKeyPath string, hosts []string, now time.Time) ([]File, error) {
+	ca, err := loadPair(filepath.Join(dir, CAFile), caKeyPath)
+	if err != nil {
+		return nil, err
+	}
+	certPath, keyPath := filepath.Join(dir, CertFile), filepath.Join(dir, KeyFile)
+	switch old, err := certs.ReadCertificate(certPath); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return nil, fmt.Errorf("%w; to start over, delete it and %s", err, keyPath)
+	case old.CheckSignatureFrom(ca.Cert) != nil:
+		return nil, fmt.Errorf("%s is from another CA than %s, so ask that CA to renew it", certPath, CAFile)
+	default:
+		hosts = Merge(certs.Hosts(old), hosts)
+	}
+
+	var key crypto.Signer
+	if _, err := os.Lstat(keyPath); !errors.Is(err, fs.ErrNotExist) {
+		current, err := loadPair(certPath, keyPath)
+		if err != nil {
+			return nil, fmt.Errorf("%w; to get a new key, delete %s", err, keyPath)
+		}
+		key = current.Key
+	}
+	return issue(ca, key, hosts, now)
+}
+
+func loadPair(certPath, keyPath string) (*certs.CA, error) {
+	files := certs.Files{Cert: certs.Source{Name: "certificate", Path: certPath}, Key: certs.Source{Name: "key", Path: keyPath}}
+	pair, err := files.KeyPair()
+	if err != nil {
+		return nil, err
+	}
+	return &certs.CA{Cert: pair.Leaf, Key: pair.PrivateKey.(crypto.Signer)}, nil
+}
+
+func serviceConf(o Options) []byte {
+	port := "off"
+	if o.Plain {
+		port = "1883"
+	}
+	dataDir := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(o.DataDir)
+	return fmt.Appendf(nil, serviceConfTemplate, dataDir, port)
+}
+
+const serviceConfTemplate = `# Written by rocketmqtt init. Add any other key here (docs/reference/configuration.md), and
+# restart the broker. The files that are named below are reloaded when they change.
+dataDir=%s
+
+# MQTT and WebSocket over TLS. "rocketmqtt init --renew" issues the certificate again.
+enableTlsServer=true
+mqttTlsPort=8883
+mqttWssPort=8884
+sslServerCertFile=mqtt.crt
+sslServerKeyFile=mqtt.key
+
+# Without TLS, passwords cross the network in plaintext. The usual ports are 1883 and 8888.
+mqttPort=%s
+mqttWsPort=off
+
+# Clients need a password. Enroll devices with "rocketmqtt users add NAME". The file is for users
+# with wide permissions: "rocketmqtt passwd FILE NAME".
+login=file,users
+passwordFile=passwords
+aclFile=acl
+
+# The console and the HTTP API. Add users with "rocketmqtt passwd --role viewer FILE NAME".
+consolePort=9091
+consoleUsers=console-users
+consoleCertFile=mqtt.crt
+consoleKeyFile=mqtt.key
+`
+
+const aclTemplate = `# Written by rocketmqtt init. Whatever no line allows is denied (docs/guides/permissions.md).
+
+# Every user has its own branch. %%u stands for the user name.
+pattern readwrite devices/%%u/#
+
+# This user may use all topics, and read the broker's statistics.
+user %s
+topic readwrite #
+topic read $SYS/#
+`
