@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 	"golang.org/x/term"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
@@ -21,27 +22,53 @@ import (
 // nodeFlags holds the flags that select a node.
 type nodeFlags struct {
 	source  `group:"node"`
-	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration."`
+	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags or a ./data, the installed service."`
 	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
 }
 
-// connect returns a client for the node at --console, or for the local node's Unix socket.
-func (n *nodeFlags) connect() (*apiclient.Client, error) {
-	if n.Console != "" || n.CAFile != "" {
+// isRemote reports whether the flags select a node by its console.
+func (n *nodeFlags) isRemote() bool { return n.Console != "" || n.CAFile != "" }
+
+// defaultToService is source.defaultToService for a local node.
+func (n *nodeFlags) defaultToService(stderr io.Writer) {
+	if !n.isRemote() {
+		n.source.defaultToService(stderr)
+	}
+}
+
+// findLocalNode returns the configuration of the local node. A running node is found even if its
+// files have become invalid since it started. The result then holds only its data directory.
+func (n *nodeFlags) findLocalNode(stderr io.Writer) (*config.Config, error) {
+	cfg, _, invalid := n.load()
+	if invalid == nil {
+		return cfg, nil
+	}
+	dir, ok := n.dataDir()
+	if !ok || len(n.Set) > 0 || !isAnswering(dir) { // a mistake in --set is the caller's own
+		return nil, usageError("%w", invalid)
+	}
+	printError(stderr, fmt.Errorf("warning: the broker is running, but would fail to reload or restart: %w", invalid))
+	return configWithDataDir(dir), nil
+}
+
+// connect returns a client for the node at --console, or for the local node's Unix socket. cfg is
+// nil in the first case.
+func (n *nodeFlags) connect(stderr io.Writer) (a *apiclient.Client, cfg *config.Config, err error) {
+	if n.isRemote() {
 		a, err := apiclient.Remote(n.Console, n.CAFile, os.Getenv(apiclient.PasswordVariable))
 		if err != nil {
-			return nil, usageError("%w", err)
+			return nil, nil, usageError("%w", err)
 		}
-		return a, nil
+		return a, nil, nil
 	}
-	cfg, _, err := n.load()
+	cfg, err = n.findLocalNode(stderr)
 	if err != nil {
-		return nil, usageError("%w", err)
+		return nil, nil, err
 	}
 	if err := node.CheckSocket(cfg); err != nil {
-		return nil, fmt.Errorf("connect to %s: %w\nrun this command as the broker's user, or use --console", node.SocketPath(cfg), err)
+		return nil, nil, fmt.Errorf("connect to %s: %w\nrun this command as the broker's user, or use --console", node.SocketPath(cfg), err)
 	}
-	return apiclient.Local(node.SocketPath(cfg)), nil
+	return apiclient.Local(node.SocketPath(cfg)), cfg, nil
 }
 
 // onNode adds the common flags to a command of package ctl, or to a group of such commands.
@@ -84,7 +111,8 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	defer stop()
 	// a second signal ends a process that is blocked on its input or output
 	context.AfterFunc(ctx, stop)
-	a, err := c.connect()
+	c.defaultToService(stderr)
+	a, _, err := c.connect(stderr)
 	if err != nil {
 		return reportError(stderr, err)
 	}

@@ -66,11 +66,15 @@ func (a *archiveFile) commit() error {
 	} else if err != nil {
 		return err
 	}
-	if dir, err := os.Open(filepath.Dir(a.final)); err == nil {
+	syncDir(filepath.Dir(a.final))
+	return nil
+}
+
+func syncDir(path string) {
+	if dir, err := os.Open(path); err == nil { //nolint:gosec // the operator chose the path
 		_ = dir.Sync() // not every system can sync a directory
 		_ = dir.Close()
 	}
-	return nil
 }
 
 func (a *archiveFile) copyInPlace() error {

@@ -39,7 +39,12 @@ func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its output
 	meter := newArchiveMeter(stderr, b.Quiet)
-	m, err := b.save(ctx, stdout, meter)
+	b.defaultToService(stderr)
+	a, cfg, err := b.connect(stderr)
+	if err != nil {
+		return reportError(stderr, err)
+	}
+	m, err := b.save(ctx, a, cfg, stdout, meter)
 	meter.clear()
 	if err != nil && ctx.Err() != nil {
 		err = errInterrupted
@@ -51,29 +56,24 @@ func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
 		printError(stderr, fmt.Errorf("warning: skipped %q, which is not a regular file or has an unsupported name", name))
 	}
 	meter.printSummary("backed up", m)
+	printLocations(meter.w, cfg, b.File)
 	return exitOK
 }
 
 // save writes the archive. It verifies the archive on the way, so success means that the output is
 // complete and intact.
-func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archiveMeter) (*backup.Manifest, error) {
-	var cfg *config.Config
-	if b.Console == "" {
-		var err error
-		cfg, _, err = b.load()
-		if err != nil {
-			return nil, usageError("%w", err)
-		}
-		if b.File != "-" && isInside(filepath.Dir(b.File), cfg.Store.DataDir) {
-			return nil, usageError("%s is in the data directory, so every later backup would contain it; choose another place", b.File)
-		}
+func (b *backupCommand) save(
+	ctx context.Context, a *apiclient.Client, cfg *config.Config, stdout io.Writer, meter *archiveMeter,
+) (*backup.Manifest, error) {
+	if cfg != nil && b.File != "-" && isInside(filepath.Dir(b.File), cfg.Store.DataDir) {
+		return nil, usageError("%s is in the data directory, so every later backup would contain it; choose another place", b.File)
 	}
 	out, err := createArchiveFile(b.File, stdout)
 	if err != nil {
 		return nil, err
 	}
 	defer out.discard()
-	in, err := b.open(ctx, cfg)
+	in, err := openBackup(ctx, a, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -106,12 +106,8 @@ func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archi
 	return &r.Manifest, nil
 }
 
-// open returns the archive of the running node or, if there is none, of cfg's data directory.
-func (b *backupCommand) open(ctx context.Context, cfg *config.Config) (io.ReadCloser, error) {
-	a, err := b.connect()
-	if err != nil {
-		return nil, err
-	}
+// openBackup returns the archive of the running node or, if there is none, of cfg's data directory.
+func openBackup(ctx context.Context, a *apiclient.Client, cfg *config.Config) (io.ReadCloser, error) {
 	body, unreachable := a.Stream(ctx, http.MethodGet, "/backup", nil, nil)
 	if !errors.Is(unreachable, apiclient.ErrNoLocalNode) {
 		return body, unreachable

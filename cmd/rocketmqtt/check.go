@@ -17,6 +17,8 @@ import (
 type checkCommand struct {
 	source
 	brokerFlags
+	Summary bool `help:"Print only the keys that are set, and the summary."`
+
 	Save   string `placeholder:"DIR" help:"With a mosquitto.conf: write its translation to connect.conf and service.conf in this directory."`
 	Client string `placeholder:"ID" help:"With --topic: the client ID to check."`
 	User   string `placeholder:"NAME" help:"With --topic: the authenticated user name. Default: an anonymous client."`
@@ -30,9 +32,17 @@ type checkCommand struct {
 const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
+	if len(c.Port) == 0 && !c.Verbose && !c.Quiet {
+		c.defaultToService(stderr)
+	}
 	l, err := c.loadWith(c.brokerFlags)
 	cfg, report := l.cfg, l.report
 	if c.Topic != "" || c.Client != "" || c.User != "" || c.Listener != "" {
+		if c.Conf == "" {
+			for _, w := range unusedConfWarnings(usualConfDirs()) {
+				printError(stderr, errors.New("warning: "+w))
+			}
+		}
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	if err == nil {
@@ -46,7 +56,13 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		printError(stderr, cmp.Or(err, errors.New("--save requires --conf with a mosquitto.conf")))
 		return exitUsage
 	}
+	if c.Summary {
+		report.OmitDefaults()
+	}
 	werr := report.Write(stdout)
+	if werr == nil && err == nil && !c.Summary && onTerminal(stdout) {
+		_, werr = io.WriteString(stdout, "\nTo see only this summary and the keys that you have set, add --summary.\n")
+	}
 	if werr == nil && err == nil && len(report.JavaDifferences) > 0 && cfg.Store.Type == config.StoreRocketMQ {
 		werr = writeSurvey(stdout, cfg)
 	}

@@ -39,7 +39,8 @@ func (all *properties) Decode(ctx *kong.DecodeContext) error {
 }
 
 func (c *connection) newConnector() (*tools.Connector, error) {
-	connector, err := tools.NewConnector(&c.ConnectionFlags, tools.Source(c.source), c.Property, toolEnv(os.Stdout, os.Stderr))
+	from := tools.Source{Conf: c.Conf, DataDir: c.DataDir, Set: c.Set}
+	connector, err := tools.NewConnector(&c.ConnectionFlags, from, c.Property, toolEnv(os.Stdout, os.Stderr))
 	if err != nil {
 		return nil, usageError("%w", err)
 	}

@@ -22,11 +22,13 @@ type doctorCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*doctorCommand) Help() string {
-	return "Run it as the broker's user, with the same --conf and --data-dir. It takes less than 5 seconds, and changes nothing " +
-		"apart from its test message. Exits with status 1 if something prevents message delivery."
+	return "For the installed service, run it with sudo. Otherwise, run it as the broker's user, with the same --conf and " +
+		"--data-dir. It takes less than 5 seconds, and changes nothing apart from its test message. " +
+		"Exits with status 1 if something prevents message delivery."
 }
 
 func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
+	d.defaultToService(stderr)
 	cfg, report, err := d.load()
 	var findings string
 	if err != nil {

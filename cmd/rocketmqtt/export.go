@@ -46,7 +46,12 @@ func (*exportCommand) Help() string {
 func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
 	ctx, stop := transferContext()
 	defer stop()
-	report, err := e.save(ctx, stdout, stderr)
+	e.defaultToService(stderr)
+	a, cfg, err := e.connect(stderr)
+	if err != nil {
+		return reportError(stderr, err)
+	}
+	report, err := e.save(ctx, a, stdout, stderr)
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted; the export is incomplete")
 	}
@@ -56,6 +61,9 @@ func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
 	if err == nil {
 		err = e.print(stdout, "exported", report)
 	}
+	if err == nil && !e.JSON {
+		printLocations(stderr, cfg, e.File)
+	}
 	if err == nil && report.Users > 0 {
 		_, _ = io.WriteString(stderr, secretsNotice) // the export does not depend on it
 	}
@@ -63,7 +71,7 @@ func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
 }
 
 // save writes the export. It verifies the export on the way, so success means that it is complete.
-func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*transfer.Report, error) {
+func (e *exportCommand) save(ctx context.Context, a *apiclient.Client, stdout, stderr io.Writer) (*transfer.Report, error) {
 	out := &archiveFile{Writer: stdout} // unlike a backup, an export is text and suits a terminal
 	if e.File != "-" {
 		var err error
@@ -82,7 +90,7 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		w.CloseWithError(e.write(ctx, w, stderr))
+		w.CloseWithError(e.write(ctx, a, w, stderr))
 	}()
 	in := bufio.NewReader(r)
 	if start, _ := in.Peek(in.Size()); exportfile.HasUsers(start) { // the pipe repeats an error
@@ -101,11 +109,7 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 }
 
 // write exports from the running node or, if there is none, from its store.
-func (e *exportCommand) write(ctx context.Context, w, stderr io.Writer) error {
-	a, err := e.connect()
-	if err != nil {
-		return err
-	}
+func (e *exportCommand) write(ctx context.Context, a *apiclient.Client, w, stderr io.Writer) error {
 	body, err := a.Stream(ctx, http.MethodGet, "/export", nil, nil)
 	if errors.Is(err, apiclient.ErrNoLocalNode) {
 		return e.withoutNode(ctx, stderr, node.CheckExportable, func(t *transfer.Transfer) error { return t.Export(ctx, w) })
@@ -141,6 +145,11 @@ func (t *transferFlags) withoutNode(
 	}
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	dir := filepath.Clean(cfg.Store.DataDir)
+	if cfg.Store.Persistence {
+		if err := t.prepareDataDir(dir); err != nil {
+			return err
+		}
+	}
 	owner, err := os.Stat(dir)
 	if err != nil { // a new directory gets the owner of its parent, such as /var/lib/mosquitto
 		owner, _ = os.Stat(filepath.Dir(dir))

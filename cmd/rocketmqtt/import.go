@@ -66,12 +66,24 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	ctx, stop := transferContext()
 	defer stop()
-	report, err = c.importExport(ctx, file, stderr)
+	if !c.isRemote() {
+		if err := c.requireTarget(stderr); err != nil {
+			return reportError(stderr, err)
+		}
+	}
+	a, cfg, err := c.connect(stderr)
+	if err != nil {
+		return reportError(stderr, err)
+	}
+	report, err = c.importExport(ctx, a, file, stderr)
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted; run the same command again to continue")
 	}
 	if err == nil {
 		err = c.print(stdout, "imported", report)
+	}
+	if err == nil && !c.JSON {
+		printLocations(stderr, cfg, "-")
 	}
 	return reportError(stderr, err)
 }
@@ -188,11 +200,9 @@ func (c *importCommand) bridges() (remoteIDs, localIDs map[string]string) {
 }
 
 // importExport imports an export into the running node or, if there is none, into its store.
-func (c *importCommand) importExport(ctx context.Context, file *io.SectionReader, stderr io.Writer) (report *transfer.Report, err error) {
-	a, err := c.connect()
-	if err != nil {
-		return nil, err
-	}
+func (c *importCommand) importExport(
+	ctx context.Context, a *apiclient.Client, file *io.SectionReader, stderr io.Writer,
+) (report *transfer.Report, err error) {
 	progress := importProgress(stderr)
 	query := url.Values{"anyUser": {strconv.FormatBool(c.AnyUser)}, "again": {strconv.FormatBool(c.Again)}}
 	body, err := a.Stream(ctx, http.MethodPost, "/import", query, rewound(file))

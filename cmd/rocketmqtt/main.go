@@ -17,7 +17,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 )
 
@@ -30,6 +29,7 @@ const (
 
 // commands defines the command line for kong.
 type commands struct {
+	Init   initCommand  `cmd:"" group:"broker" help:"Set up a broker for a network, with TLS, passwords and permissions."`
 	Serve  serveCommand `cmd:"" group:"broker" default:"withargs" help:"Run the broker (the default)."`
 	Check  checkCommand `cmd:"" group:"broker" help:"Print the effective configuration and where each value comes from."`
 	Passwd toolCommand  `cmd:"" group:"broker" help:"Set a user's password in a password file, or remove the user."`
@@ -78,7 +78,8 @@ type commands struct {
 func newParser(stdout, stderr io.Writer) (*kong.Kong, error) {
 	parser, err := kong.New(new(commands), kong.Name("rocketmqtt"), kong.Writers(stdout, stderr),
 		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)), kong.Help(printHelp),
-		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."),
+		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ. "+
+			"Each running broker is called a node."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
 		kong.Groups{
 			"broker": "Run the broker:", "diagnose": "Monitor and troubleshoot:", "manage": "Inspect and manage a running node:",
@@ -102,18 +103,6 @@ func newParser(stdout, stderr io.Writer) (*kong.Kong, error) {
 		}
 	}
 	return parser, nil
-}
-
-// source holds the flags that specify where the configuration comes from.
-type source struct {
-	Conf    string   `placeholder:"PATH" aliases:"config-file" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties), or a mosquitto.conf."`
-	DataDir string   `placeholder:"DIR" help:"Data directory; short for --set dataDir=DIR."`
-	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a configuration key. May be repeated."`
-}
-
-func (s *source) load() (*config.Config, *config.Report, error) {
-	l, err := s.loadWith(brokerFlags{})
-	return l.cfg, l.report, err
 }
 
 // command is a subcommand. Its run method returns the exit status of the process.
@@ -160,7 +149,8 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 		return reportError(stderr, help.writeErr)
 	}
 	if err != nil {
-		printError(stderr, fmt.Errorf("%s (see %s --help)", redactUsageError(err, args), misusedCommand(err)))
+		text := redactUsageError(err, args) + suggestCommand(parser, err, first)
+		printError(stderr, fmt.Errorf("%s (see %s --help)", text, misusedCommand(err)))
 		return exitUsage
 	}
 	selected := parsed.Selected().Target.Addr().Interface()

@@ -30,6 +30,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	_ = os.Setenv("SYSTEMD_UNIT_PATH", os.DevNull) // hides any installed service
 	os.Exit(m.Run())
 }
 
@@ -126,6 +127,9 @@ func TestCommandLine(t *testing.T) {
 			}, "", 1, "", "/dev/null",
 		},
 		{"unknown command", []string{"bogus"}, "", 2, "", "bogus"},
+		{"misspelled command", []string{"stauts"}, "", 2, "", `did you mean "status"?`},
+		{"help has examples", []string{"--help"}, "", 0, "sudo rocketmqtt init", ""},
+		{"check omits defaults", []string{"check", "--summary", "--set", "maxConn=7"}, "", 0, "maxConn  = 7  # --set\n\nClient access", ""},
 		{"unknown flag", []string{"serve", "--bogus"}, "", 2, "", "--bogus"},
 	}
 	for _, tt := range tests {

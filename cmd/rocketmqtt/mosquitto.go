@@ -13,7 +13,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // brokerFlags holds the flags of the mosquitto broker, other than -c.
@@ -33,49 +32,6 @@ func addShortConfFlag(commands []*kong.Node) {
 		}
 		addShortConfFlag(command.Children)
 	}
-}
-
-// loaded is the result of loading a configuration.
-type loaded struct {
-	options     config.Options
-	cfg         *config.Config         // nil after an error
-	report      *config.Report         // never nil
-	translation *mosquitto.Translation // nil unless --conf is a mosquitto.conf
-}
-
-// loadWith loads the configuration from our conf files or from a mosquitto.conf.
-func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
-	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()}
-	l.report = &config.Report{}
-	path, err := findMosquittoConf(s.Conf)
-	switch {
-	case err != nil:
-		return l, err
-	case slices.Contains(flags.Port, 0):
-		return l, errors.New("-p: want a port from 1 to 65535")
-	case path != "":
-		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{
-			Ports: flags.Port, Verbose: flags.Verbose, Quiet: flags.Quiet, PersistenceLocation: os.Getenv(mosquitto.PersistenceVariable),
-		})
-		l.report.Warnings = l.translation.Warnings
-		if err != nil {
-			return l, err
-		}
-		o.Base, o.Warnings = l.translation.Settings, l.translation.Warnings
-	case len(flags.Port) > 1:
-		return l, errors.New("-p may be repeated only with a mosquitto.conf; see docs/guides/listeners.md for more ports")
-	default:
-		o.ConfDir, o.Set = s.Conf, append(flags.settings(), s.Set...)
-	}
-	l.options = o
-	l.cfg, l.report, err = node.LoadConfig(o)
-	if err == nil && l.translation != nil {
-		l.suggestImport()
-	}
-	if s.Conf == "" {
-		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
-	}
-	return l, err
 }
 
 // settings returns the meaning of the flags if there is no mosquitto.conf.

@@ -33,3 +33,9 @@ func lockForUpdate(path string) (unlock func(), err error) {
 }
 
 func isOwnedByRoot(fs.FileInfo) bool { return false }
+
+func createDirFor(_, _ string) error { return nil }
+
+func groupOf(_, _ string) (gid int) { return -1 }
+
+func groupOfOwner(string) (gid int) { return -1 }

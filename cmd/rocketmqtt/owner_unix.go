@@ -26,13 +26,10 @@ func keepOwner(f *os.File, old fs.FileInfo) error {
 	return f.Chown(int(was.Uid), int(was.Gid))
 }
 
-// serviceGroup is the group of the service that the deb and rpm packages install.
-const serviceGroup = "rocketmqtt"
-
 // shareWithService makes a new file readable by the service if root creates it. Files that other
 // users create stay private.
 func shareWithService(f *os.File) error {
-	group, err := user.LookupGroup(serviceGroup)
+	group, err := user.LookupGroup(serviceName)
 	if os.Geteuid() != 0 || err != nil {
 		return nil
 	}
@@ -62,4 +59,66 @@ func lockForUpdate(path string) (unlock func(), err error) {
 func isOwnedByRoot(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && stat.Uid == 0
+}
+
+// createDirFor makes sure that dir exists and belongs to the named user, if root runs the command.
+// It leaves a directory alone that has another owner than root, or that holds any data.
+func createDirFor(name, dir string) error {
+	if os.Geteuid() != 0 || name == "" {
+		return nil
+	}
+	to, err := findAccount(name)
+	if err != nil {
+		return err
+	}
+	return to.createDir(dir)
+}
+
+func (a *account) createDir(dir string) error {
+	info, err := os.Lstat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if _, err := os.Stat(filepath.Dir(dir)); err != nil {
+			if err := a.createDir(filepath.Dir(dir)); err != nil {
+				return err
+			}
+		}
+		if err := os.Mkdir(dir, 0o750); err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	case !info.IsDir() || !isOwnedByRoot(info) || !isUnused(dir):
+		return nil
+	}
+	return os.Lchown(dir, a.uid, a.gid)
+}
+
+// isUnused reports whether dir is empty, like the mount point of a new disk.
+func isUnused(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && (len(entries) == 0 || (len(entries) == 1 && entries[0].Name() == "lost+found"))
+}
+
+// groupOf returns the group that a service runs with, or -1 if it is unknown. group may be empty.
+func groupOf(name, group string) (gid int) {
+	if g, err := user.LookupGroup(group); err == nil {
+		if gid, err := strconv.Atoi(g.Gid); err == nil {
+			return gid
+		}
+	}
+	if a, err := findAccount(name); err == nil {
+		return a.gid
+	}
+	return -1
+}
+
+// groupOfOwner returns the group of a directory that another user than root owns, or else -1.
+func groupOfOwner(dir string) (gid int) {
+	if info, err := os.Stat(dir); err == nil {
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Uid != 0 {
+			return int(stat.Gid)
+		}
+	}
+	return -1
 }

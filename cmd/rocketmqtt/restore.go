@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -27,13 +26,18 @@ type restoreCommand struct {
 func (*restoreCommand) Help() string {
 	return "The broker must be stopped. Nothing changes unless the whole archive is valid. " +
 		"Users that were revoked after the backup return. " +
-		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --data-dir /var/lib/rocketmqtt/data"
+		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --conf /etc/rocketmqtt"
 }
 
 func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its input
+	if !c.VerifyOnly {
+		if err := c.requireTarget(stderr); err != nil {
+			return reportError(stderr, err)
+		}
+	}
 	meter := newArchiveMeter(stderr, c.Quiet)
 	err := c.read(ctx, meter, stderr)
 	meter.clear()
@@ -99,8 +103,8 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	if !cfg.Store.Persistence {
 		return usageError("a broker with persistence=false does not read its data directory; enable persistence first")
 	}
-	dir, err := filepath.Abs(cfg.Store.DataDir)
-	if err != nil {
+	dir := absolute(cfg.Store.DataDir)
+	if err := c.prepareDataDir(dir); err != nil {
 		return err
 	}
 	replaced, err := r.Restore(dir, c.Force)
@@ -109,7 +113,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	}
 	meter.clear()
 	summarizeArchive(meter, "restored", r)
-	_, _ = fmt.Fprintf(meter.w, "the data directory is %s\n", dir)
+	printLocations(meter.w, cfg, "-")
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)
 	}

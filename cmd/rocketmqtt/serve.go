@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +25,7 @@ type serveCommand struct {
 	brokerFlags
 	Daemon      bool `short:"d" help:"Run in the background. The command returns when the broker is ready or has failed to start."`
 	TestConfig  bool `help:"Exit after loading the configuration, as mosquitto does. The command check shows more."`
-	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
+	RebuildView bool `help:"Rebuild a damaged view (the database of sessions and retained messages) from the log, even if that loses the sessions and messages from deleted segments."`
 	Repair      bool `help:"Verify the data directory, keep every intact record and give up damaged ones. May repeat messages."`
 }
 
@@ -33,6 +34,7 @@ type serveCommand struct {
 const stopMargin = 5 * time.Second
 
 func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
+	s.locateForServing()
 	switch {
 	case s.TestConfig:
 		return s.testConfig(stdout, stderr)
@@ -65,6 +67,8 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 		log.Info("ignoring Java proxy keys that have no effect: " + strings.Join(report.Ignored, "; "))
 	}
 	log.Info("starting", "version", version.String())
+	who, hint := cfg.DescribeAccess()
+	log.Info("access", "who", who, "hint", hint)
 
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)
@@ -72,6 +76,9 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	var invalid atomic.Pointer[error] // the result of the last reload
 	ctx, done := untilSignal(log, stopping, func() { invalid.Store(new(s.reload(logs, service, reload))) })
 	defer done()
+	if s.Conf != "" && cfg.Store.Persistence && !filepath.IsAbs(cfg.Store.DataDir) && !s.namesDataDir() {
+		defer announceWorkDir(s.Conf)()
+	}
 	pid := pidFile{cfg.Process.PIDFile, log}
 	pid.writeIfMissing()
 	defer pid.remove()
@@ -111,6 +118,12 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 	l, err := s.loadWith(s.brokerFlags)
 	if err != nil {
 		return l, err
+	}
+	if s.service != nil && l.cfg.Process.User == "" {
+		// As root, the broker would leave files that the service cannot open.
+		if info, err := os.Stat(s.storeMarker()); err == nil && !isOwnedByRoot(info) {
+			l.cfg.Process.User = s.service.User
+		}
 	}
 	// The options contain the translation, so a mosquitto.conf that only root can read is fine.
 	warning, err := dropRoot(l.cfg, func() error { _, _, err := node.LoadConfig(l.options); return err })

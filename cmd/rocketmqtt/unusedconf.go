@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
 )
 
 // usualConfDirs returns the directories in which operators usually keep the configuration.
@@ -16,13 +17,25 @@ func usualConfDirs() []string { return []string{".", "conf", "config", "/etc/roc
 // has a configuration, because the operator may believe that it is found automatically.
 func unusedConfWarnings(dirs []string) []string {
 	for _, dir := range dirs {
-		for _, name := range []string{"connect.conf", "service.conf", "meta.conf", "mosquitto.conf"} {
-			if path := filepath.Join(dir, name); hasSettings(path) {
-				return []string{fmt.Sprintf("%s is not used, because --conf was not given: pass --conf %s to use it", path, dir)}
-			}
+		if path := findSettings(dir); path != "" {
+			return []string{fmt.Sprintf("%s is not used, because --conf was not given: pass --conf %s to use it", path, dir)}
 		}
 	}
 	return nil
+}
+
+func confFileNames() []string {
+	return []string{config.ConnectConf, config.ServiceConf, config.MetaConf, mosquitto.FileName}
+}
+
+// findSettings returns the first conf file in dir that sets something, or "".
+func findSettings(dir string) string {
+	for _, name := range confFileNames() {
+		if path := filepath.Join(dir, name); hasSettings(path) {
+			return path
+		}
+	}
+	return ""
 }
 
 // hasSettings reports whether a file has a line that is not a comment. The sample files have none.

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+)
+
+// source holds the flags that specify where the configuration comes from.
+type source struct {
+	Conf    string   `placeholder:"PATH" aliases:"config-file" env:"ROCKETMQTT_CONF" help:"Directory that contains service.conf, connect.conf or meta.conf (Java properties), or a mosquitto.conf."`
+	DataDir string   `placeholder:"DIR" help:"Data directory; short for --set dataDir=DIR."`
+	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a configuration key. May be repeated."`
+
+	// The methods in locate.go fill in the remaining fields.
+	located bool
+	service *service // nil unless the command concerns the installed service
+	workDir string   // the broker's working directory, if it is not ours
+}
+
+// loaded is the result of loading a configuration.
+type loaded struct {
+	options     config.Options
+	cfg         *config.Config         // nil after an error
+	report      *config.Report         // never nil
+	translation *mosquitto.Translation // nil unless --conf is a mosquitto.conf
+}
+
+func (s *source) load() (*config.Config, *config.Report, error) {
+	l, err := s.loadWith(brokerFlags{})
+	return l.cfg, l.report, err
+}
+
+// loadWith loads the configuration from our conf files or from a mosquitto.conf.
+func (s *source) loadWith(flags brokerFlags) (loaded, error) {
+	s.locate()
+	l, err := s.collect(flags)
+	if err != nil {
+		return l, err
+	}
+	l.cfg, l.report, err = node.LoadConfig(l.options)
+	if errors.Is(err, fs.ErrPermission) && s.service != nil && !s.service.isReadable() {
+		return l, fmt.Errorf("%s; run this command with sudo", s.service.describePrivacy())
+	}
+	if err == nil && l.translation != nil {
+		l.suggestImport()
+	}
+	if s.Conf == "" {
+		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
+	}
+	return l, err
+}
+
+// collect fills in the options for loading, and translates a mosquitto.conf.
+func (s *source) collect(flags brokerFlags) (l loaded, err error) {
+	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ(), WorkDir: s.workDir}
+	if s.service != nil {
+		o = s.service.complete(o)
+	}
+	l.report = &config.Report{}
+	path, err := findMosquittoConf(s.Conf)
+	switch {
+	case err != nil:
+		return l, err
+	case slices.Contains(flags.Port, 0):
+		return l, errors.New("-p: want a port from 1 to 65535")
+	case path != "":
+		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{
+			Ports: flags.Port, Verbose: flags.Verbose, Quiet: flags.Quiet, PersistenceLocation: os.Getenv(mosquitto.PersistenceVariable),
+		})
+		l.report.Warnings = l.translation.Warnings
+		if err != nil {
+			return l, err
+		}
+		o.Base, o.Warnings = l.translation.Settings, l.translation.Warnings
+	case len(flags.Port) > 1:
+		return l, errors.New("-p may be repeated only with a mosquitto.conf; see docs/guides/listeners.md for more ports")
+	default:
+		o.ConfDir, o.Set = s.Conf, append(flags.settings(), o.Set...)
+	}
+	l.options = o
+	return l, nil
+}
+
+// dataDir returns the value of dataDir, even if other keys are invalid.
+func (s *source) dataDir() (dir string, ok bool) {
+	l, err := s.collect(brokerFlags{})
+	if err != nil {
+		return "", false
+	}
+	return config.DataDir(l.options)
+}
