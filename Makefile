@@ -123,7 +123,7 @@ dist: ## builds archives, deb, rpm, image and chart in dist/; PLATFORMS=linux/am
 	packaging/build
 
 dist-test: dist ## installs, upgrades, runs and removes the packages in dist/
-	tests/install dist test
+	tests/install dist test trust
 	tests/dist/run
 
 clean:
