@@ -50,6 +50,9 @@ type Sessions interface {
 
 	// Load returns the client's session as recorded in the session log, or nil if there is none.
 	Load(client string) (*Session, error)
+	// Revision returns a value that identifies the stored state of an offline client's session, so
+	// that a caller can tell whether the client has been back since. It is never 0.
+	Revision(client string) (uint64, error)
 	// Expired lists up to max clients whose sessions expired at or before the given time.
 	Expired(now time.Time, max int) ([]string, error)
 	// PendingWills lists up to max will messages that this node should publish now. The node
@@ -341,4 +344,8 @@ type Change struct {
 	SentUpTo     []Position
 	Intent       Intent
 	Value        []byte
+
+	// Revision, unless it is 0, makes a clustered store reject the change with ErrTakenOver if
+	// Sessions.Revision has another value at the change's place in the log. It is not stored.
+	Revision uint64
 }

@@ -24,6 +24,13 @@ func (s *Store) Load(client string) (sess *store.Session, err error) {
 	return sess, err
 }
 
+// Revision implements store.Sessions. The end of a connection renews the session's expiry time and
+// its positions in the log, so a hash of the session will do.
+func (s *Store) Revision(client string) (revision uint64, err error) {
+	err = s.withView(func() error { revision, err = view.HashSession(s.view.db, client); return err })
+	return max(revision, 1), err
+}
+
 // withView calls f and keeps the view open until it returns. It returns store.ErrClosed if the
 // store is closed.
 func (s *Store) withView(f func() error) error {

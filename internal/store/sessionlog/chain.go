@@ -67,6 +67,14 @@ type queuedChange struct {
 	shutdown   bool // store.Change.Stops
 	// node, unless 0, is the only node ID under which the change may be written.
 	node uint64
+	// revision, unless 0, is that of the only head on which the change may be based. The base rule
+	// then makes every node reject the change if another record has come first.
+	revision uint64
+}
+
+// isObsolete reports whether the change may no longer be written.
+func (i *queuedChange) isObsolete(node uint64, h *head) bool {
+	return (i.node != 0 && i.node != node) || (i.revision != 0 && i.revision != h.revision())
 }
 
 // endsConnection reports whether the change ends a connection, with or without its session.
@@ -153,7 +161,7 @@ const usualChange = 64
 // if it was accepted and with store.ErrTakenOver if it was rejected. A store.Checkpoint is sent
 // with a later heartbeat instead, and done is called immediately.
 func (w *writer) Change(ch *store.Change, done store.Completion, token uint64) {
-	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops}
+	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops, revision: ch.Revision}
 	if err := view.Validate(ch); err != nil {
 		it.notifyCaller(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
 		return
@@ -323,7 +331,7 @@ func (w *writer) advance(ch *chain, e *effects) {
 	case roleHandingOff:
 		w.sendFinal(ch, e)
 	case roleOutsider, roleOwner:
-		w.rejectQueued(ch, func(it *queuedChange) bool { return it.node != 0 && it.node != w.local[ch.q].nodeID }, e)
+		w.rejectQueued(ch, func(it *queuedChange) bool { return it.isObsolete(w.local[ch.q].nodeID, &ch.head) }, e)
 		if len(ch.queued) > 0 {
 			w.sendChanges(ch, e)
 		} else if ch.role == roleOutsider {

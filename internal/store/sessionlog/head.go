@@ -54,6 +54,9 @@ func (h *head) isBase(r *record) bool {
 	return r.base == h.last && (r.base == none || r.baseTime == h.time)
 }
 
+// revision is store.Sessions.Revision. It changes with every accepted record of the key.
+func (h *head) revision() uint64 { return uint64(h.last-none) + 1 }
+
 // versionTime returns the store time of the newest original record that h reflects. For a state
 // record, that is the time of the record from which the state was derived.
 func (h *head) versionTime() int64 {

@@ -73,6 +73,12 @@ func (v *localView) lookUp(client string) (head, error) {
 	return v.headOf(client)
 }
 
+// Revision implements store.Sessions.
+func (v *localView) Revision(client string) (uint64, error) {
+	h, err := v.lookUp(client)
+	return h.revision(), err
+}
+
 // LoadOffline is like Load, but returns nil if the view shows the client as connected. In that case
 // it is cheaper than Load.
 func (v *localView) LoadOffline(client string) (*store.Session, error) {

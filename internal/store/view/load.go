@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -20,6 +21,17 @@ func Load(r pebble.Reader, client string) (*store.Session, *Head, error) {
 		return nil, nil, err
 	}
 	return w.load(), &w.head, nil
+}
+
+// HashSession returns a hash of everything that the view stores under a session's keys.
+func HashSession(r pebble.Reader, client string) (uint64, error) {
+	h := xxhash.New()
+	err := kv.Each(r, namePrefix(nil, keySession, client), func(key, value []byte) error {
+		_, _ = h.Write(key) // cannot fail
+		_, _ = h.Write(value)
+		return nil
+	})
+	return h.Sum64(), err
 }
 
 // sessionState holds everything that the view stores under a session's keys. It excludes the state
