@@ -37,6 +37,9 @@ type console struct {
 	identity *server.Identity            // nil without TLS
 
 	cluster atomic.Pointer[admin.Cluster] // for the metrics, which outlast active
+
+	socket string                 // the path of the API socket, or "" if none is open
+	step   atomic.Pointer[string] // see noteStep
 }
 
 // maxWaitingRequests limits the calls to POST /request on a node with plenty of memory.
@@ -102,7 +105,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf,
 	}
-	o.LogLevel = n.control.logLevel
+	o.LogLevel, o.Listeners = n.control.logLevel, n.describeListeners()
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
 	if n.embedded != nil {
 		o.Backlogs = n.embedded.Backlogs
@@ -142,23 +145,37 @@ func (n *Node) activateConsole(ctx context.Context) {
 	n.openSocket(ctx)
 }
 
+// openSocket opens the API socket, and logs if it cannot be in its usual place.
 func (n *Node) openSocket(ctx context.Context) {
-	if n.control.Host.Listen != nil {
-		return
+	switch failures := n.listenOnSocket(ctx); {
+	case failures == nil:
+	case n.console.socket == "":
+		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", errors.Join(failures...),
+			"hint", "set TMPDIR to a writable directory that can hold a Unix socket, also for the commands, or use --console")
+	case n.cfg.Store.Persistence:
+		n.log.Info("dataDir cannot hold the API socket; using another directory", "socket", n.console.socket, "err", failures[0])
 	}
-	var failures []error
+}
+
+// listenOnSocket opens the API socket at the first path that works, and returns why the earlier
+// ones do not. A further call tries those again, because a full disk may have room by then.
+func (n *Node) listenOnSocket(ctx context.Context) (failures []error) {
+	c := &n.console
+	if n.control.Host.Listen != nil || c.server == nil {
+		return nil
+	}
 	for _, path := range socketPaths(n.cfg) {
-		err := n.console.server.ListenOnSocket(ctx, path)
+		if path == c.socket {
+			break
+		}
+		err := c.server.ListenOnSocket(ctx, path)
 		if err == nil {
-			if failures != nil && n.cfg.Store.Persistence {
-				n.log.Info("dataDir cannot hold the API socket; using another directory", "socket", path, "err", failures[0])
-			}
-			return
+			c.socket = path
+			break
 		}
 		failures = append(failures, err)
 	}
-	n.log.Info("failed to open the API socket; local commands cannot query this node", "err", errors.Join(failures...),
-		"hint", "set TMPDIR to a writable directory that can hold a Unix socket, also for the commands, or use --console")
+	return failures
 }
 
 // makeHandlerOnDemand defers creating a handler until its first request. The schemas of the API

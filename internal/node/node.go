@@ -138,6 +138,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	n.console.step.Store(new("start authentication and the listeners"))
 	if n.embedded != nil {
 		n.bans.UseStoreClock(n.clock())
 	}

@@ -89,6 +89,7 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 	if n.client == nil {
 		o := localOptions(n)
 		o.Repair, o.Interrupted = n.repairMode(), ctx.Err
+		o.Step = func(step string) { n.noteStep(ctx, step) }
 		n.embedded, err = local.Open(o)
 		if err != nil {
 			return err
@@ -121,6 +122,23 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 	n.store = n.rocketmq
 	n.users.Join(n.rocketmq.Users())
 	return nil
+}
+
+// noteStep records what a store that is being opened does next. It also opens the API socket, so
+// that commands can tell the operator. That has to wait for the first step, when dataDir is locked,
+// because the socket might otherwise replace that of a running node.
+func (n *Node) noteStep(ctx context.Context, step string) {
+	if n.console.step.Swap(&step) == nil {
+		n.listenOnSocket(ctx) // openSocket logs the failures
+	}
+}
+
+// describeStep returns a suffix that names the current step of startup, or "".
+func (n *Node) describeStep() string {
+	if step := n.console.step.Load(); step != nil {
+		return " (current step: " + *step + ")"
+	}
+	return ""
 }
 
 // clock returns the clock of the store, which must be open.
@@ -200,6 +218,7 @@ func localOptions(n *Node) local.Options {
 func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o := rocketmqSettings(n.cfg)
 	o.Client, o.Problems, o.Context, o.Logger = n.client, n.problems, ctx, n.log
+	o.Step = func(step string) { n.noteStep(ctx, step) }
 	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
 	return o
 }

@@ -49,6 +49,8 @@ type Options struct {
 	Bans     *ban.List
 	Log      *slog.Logger
 
+	Listeners []Listener // may be nil
+
 	LogLevel *loglevel.Override // applies to Log
 
 	Users *users.List
@@ -124,6 +126,7 @@ type Store interface {
 	store.Directory
 	store.Delays
 	Load(client string) (*store.Session, error)
+	Revision(client string) (uint64, error)
 	Groups() ([]store.Group, error)
 }
 

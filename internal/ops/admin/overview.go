@@ -16,6 +16,8 @@ type Overview struct {
 	Store      string    `json:"store" enum:"embedded,rocketmq" doc:"The kind of store."`
 	Durability string    `json:"durability" doc:"Describes which failures an acknowledged message survives."`
 
+	Listeners []Listener `json:"listeners" doc:"Where this node serves MQTT clients, the console and the metrics."`
+
 	Clients        int64 `json:"clients" doc:"Clients connected to this node."`
 	Sessions       int64 `json:"sessions" doc:"Persistent sessions across all nodes."`
 	Offline        int64 `json:"offline" doc:"Persistent sessions whose client is not connected to any node."`
@@ -32,6 +34,16 @@ type Overview struct {
 	Rates Rates `json:"rates" doc:"This node's recent traffic."`
 
 	Cluster *ClusterTotals `json:"cluster,omitempty" doc:"The totals of all nodes. Absent on a standalone broker."`
+}
+
+// Listener is a port or a Unix socket that a node serves.
+type Listener struct {
+	Service  string   `json:"service" enum:"mqtt,console,metrics" doc:"What the listener serves."`
+	Name     string   `json:"name,omitempty" doc:"For MQTT: tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
+	Protocol string   `json:"protocol" enum:"tcp,tls,ws,wss,quic,http,https" doc:"The protocol that clients connect with."`
+	Hosts    []string `json:"hosts,omitempty" doc:"The addresses, names or interfaces to listen on, as configured. * stands for all."`
+	Port     int      `json:"port,omitempty" doc:"The port. Absent for a Unix socket."`
+	Socket   string   `json:"socket,omitempty" doc:"The path of the Unix socket, if it is one."`
 }
 
 // Rates are per-second averages over the last 5 to 15 s.
@@ -70,7 +82,7 @@ func (a *Admin) Overview() Overview { return a.overviewOf(a.takeSnapshots()) }
 func (a *Admin) overviewOf(now, before sample) Overview {
 	started := a.clock().Correct(a.opts.Started)
 	o := Overview{Node: a.opts.Node, Version: version.String(), Started: started, Store: "embedded", Problems: a.problems(&now)}
-	o.Health = healthOf(o.Problems)
+	o.Health, o.Listeners = healthOf(o.Problems), append([]Listener{}, a.opts.Listeners...)
 	if now.s == nil {
 		return o
 	}

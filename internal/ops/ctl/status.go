@@ -53,6 +53,9 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	d.add("Node", o.Node)
 	d.add("Version", o.Version)
 	d.addf("Started", "%s (%s ago)", timestamp(&o.Started), age(&o.Started))
+	for _, l := range o.Listeners {
+		d.addListener(&l)
+	}
 	d.add("Store", join("; ", o.Store, o.Durability))
 	d.addf("Clients", "%s on this node, with %s", number(o.Clients), termtext.Plural(o.Subscriptions, "subscription"))
 	d.addf("Sessions", "%s persistent, %s offline", number(o.Sessions), number(o.Offline))
@@ -72,6 +75,20 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 		return result
 	}
 	return cmp.Or(e.write("\n"), e.printCluster(nodes, o.Problems), result)
+}
+
+// addListener appends a line such as "MQTT  tls, port 8883 on all addresses".
+func (d *details) addListener(l *admin.Listener) {
+	label := cmp.Or(map[string]string{"mqtt": "MQTT", "console": "Console", "metrics": "Metrics"}[l.Service], "Listener")
+	hosts := strings.Join(l.Hosts, ", ")
+	if hosts == "" || hosts == "*" {
+		hosts = "all addresses"
+	}
+	where := fmt.Sprintf("port %d on %s", l.Port, hosts)
+	if l.Socket != "" {
+		where = "Unix socket " + l.Socket
+	}
+	d.addf(label, "%s, %s%s", l.Protocol, where, when(l.Name != "" && l.Name != l.Protocol, " (listener "+l.Name+")"))
 }
 
 // Stats is the stats command.

@@ -165,6 +165,7 @@ func (s *Store) open() (err error) {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
+	s.opts.Step("check the log and its view")
 	err = removeLeftover(fs, s.dir.path(snapshotDir))
 	if err != nil { // left by a crash
 		return err
@@ -185,6 +186,7 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
+	s.opts.Step("open the topic index and check the disk space")
 	err = s.openKept()
 	if err != nil {
 		return err

@@ -90,6 +90,9 @@ type Options struct {
 	Repair RepairMode
 	// Interrupted, if not nil, is polled during a repair. An error ends Open with that error.
 	Interrupted func() error
+	// Step, if not nil, is called when Open begins a step that may take long, such as "replay the
+	// log". The directory is locked by then.
+	Step func(name string)
 
 	// AwaitStart keeps the store from deleting pending messages until Start is called with
 	// Events.Dropped, because only the events tell it which messages are really pending.
@@ -120,6 +123,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.FS == nil {
 		o.FS = vfs.Default
+	}
+	if o.Step == nil {
+		o.Step = func(string) {}
 	}
 	setDefault(&o.RetentionTime, 72*time.Hour)
 	setDefault(&o.MaxRecord, 257<<20)

@@ -262,7 +262,9 @@ type progress struct {
 	at                  time.Time
 }
 
+// newProgress begins a step.
 func newProgress(o *Options, step string, totalBytes int64) *progress {
+	o.Step(step)
 	return &progress{log: o.Logger, interrupted: o.Interrupted, step: step, total: max(totalBytes, 1), at: time.Now()}
 }
 

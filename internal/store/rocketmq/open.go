@@ -70,6 +70,7 @@ func Open(o Options) (*Store, error) {
 		s.bans.StartRenewing()
 	}
 	if s.users != nil {
+		o.Step("read the list of users")
 		s.users.Start(o.Context)
 	}
 	s.java.Start(o.Context)
@@ -179,6 +180,7 @@ func (s *Store) awaitRocketMQ(ctx context.Context) error {
 			reason, loggedAt = err.Error(), time.Now()
 			s.opts.Logger.Warn("waiting for RocketMQ", "err", err)
 		}
+		s.opts.Step("wait for RocketMQ: " + err.Error())
 		syncutil.Sleep(ctx, openRetryDelay)
 	}
 }
@@ -191,6 +193,7 @@ const (
 )
 
 func (s *Store) tryOpen(ctx context.Context) error {
+	s.opts.Step("find the brokers and the system topics")
 	if err := s.registry.Open(ctx); err != nil {
 		return err
 	}
@@ -200,16 +203,19 @@ func (s *Store) tryOpen(ctx context.Context) error {
 	if err := s.java.Open(ctx); err != nil {
 		return err
 	}
+	s.opts.Step("read the session log")
 	if err := s.Open(ctx); err != nil {
 		return err
 	}
 	if s.opts.Retained != nil && s.Messages == nil {
+		s.opts.Step("read the retained message log")
 		var err error
 		s.Messages, err = s.openRetained(ctx)
 		if err != nil {
 			return err
 		}
 	}
+	s.opts.Step("open the topic index and the topics of clients")
 	if !s.source.HasIndex() && s.opts.MaxIndexBytes > 0 {
 		s.source.OpenIndex(filepath.Join(s.opts.Dir, "index"))
 	}

@@ -43,6 +43,8 @@ type Options struct {
 	Retained        *retain.Limits // limits on retained messages [retained messages are disabled]
 
 	Context context.Context // Context limits how long Open waits for RocketMQ [no limit].
+	// Step, if not nil, is called when Open begins a step that may take long.
+	Step func(name string)
 	// StaticFirstTopics lists the first-level topics that are created and tailed at startup.
 	StaticFirstTopics []string
 	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
@@ -147,6 +149,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Context == nil {
 		o.Context = context.Background()
+	}
+	if o.Step == nil {
+		o.Step = func(string) {}
 	}
 	if o.Clock == nil {
 		o.Clock = time.Now
