@@ -52,21 +52,27 @@ func startOperatedCluster(t *testing.T, settings ...string) *operatedCluster {
 	c := &operatedCluster{system: fake.System}
 	fake.Brokers[0].Hook = c.intercept
 
-	hash, err := auth.HashPassword("console-secret", 1)
-	testutil.Must(t, err)
-	users, acl := filepath.Join(t.TempDir(), "users"), filepath.Join(t.TempDir(), "acl")
-	testutil.Must(t, os.WriteFile(users, fmt.Appendf(nil, "alice:%s:operator\nbob:%[1]s:viewer\n", hash), 0o600))
+	users, acl := consoleUsersSetting(t), filepath.Join(t.TempDir(), "acl")
 	testutil.Must(t, os.WriteFile(acl, []byte("topic readwrite fleet/7/#\n"), 0o600))
 
 	for i := range c.nodes {
 		own := []string{
 			"NAMESRV_ADDR=" + fake.NameServer.Addr(), fmt.Sprint("localAddress=mqtt-", i), "allowAnonymous=true", "aclFile=" + acl,
-			"consoleAddress=0.0.0.0", fmt.Sprint("consolePort=", 9100+i), "consoleUsers=" + users,
+			"consoleAddress=0.0.0.0", fmt.Sprint("consolePort=", 9100+i), users,
 		}
 		c.nodes[i] = &operatedNode{simulate(t, append(own, settings...)...), fmt.Sprint("127.0.0.1:", 9100+i)}
 	}
 	time.Sleep(3 * time.Second)
 	return c
+}
+
+// consoleUsersSetting returns the setting that gives a console the users alice and bob.
+func consoleUsersSetting(t *testing.T) string {
+	hash, err := auth.HashPassword("console-secret", 1)
+	testutil.Must(t, err)
+	path := filepath.Join(t.TempDir(), "users")
+	testutil.Must(t, os.WriteFile(path, fmt.Appendf(nil, "alice:%s:operator\nbob:%[1]s:viewer\n", hash), 0o600))
+	return "consoleUsers=" + path
 }
 
 func (c *operatedCluster) intercept(r *remotingtest.Request) (handled bool) {
@@ -104,6 +110,8 @@ func (n *operatedNode) run(line string) string {
 		Clients  ctl.Clients  `cmd:""`
 		Sessions ctl.Sessions `cmd:""`
 		Explain  ctl.Explain  `cmd:""`
+		Messages ctl.Messages `cmd:""`
+		Retained ctl.Retained `cmd:""`
 		Top      ctl.Top      `cmd:""`
 		Groups   ctl.Groups   `cmd:""`
 		Bridges  ctl.Bridges  `cmd:""`

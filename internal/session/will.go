@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -94,4 +95,29 @@ func (c *Client) publishWill() {
 	if w != nil {
 		c.m.wills.PublishNow(store.PendingWill{Client: c.id, Principal: c.principal, Will: w})
 	}
+}
+
+// appendAndTraceWill is appendWill, with the steps that a trace shows for a publish.
+func (m *Manager) appendAndTraceWill(msg *store.Message, delay bool) error {
+	f := m.opts.Tracer
+	if !f.Enabled() || !msg.IsClientWill() || msg.Withdrawn || !f.Wants(msg.Topic, msg.Client, msg.Origin) {
+		return m.appendWill(msg, delay)
+	}
+
+	s := trace.Step{
+		Kind: trace.Received, Client: msg.Client, Topic: msg.Topic, QoS: msg.QoS, Detail: "will",
+		Publish: f.NextPublishID(), At: noPosition, Parent: traceParent(msg.Forward),
+	}
+	f.Record(s)
+	at, err := m.appendAt(msg, delay)
+	switch {
+	case err != nil:
+		s.Kind, s.Detail = trace.Refused, err.Error()
+	case at == (store.Position{}): // another node has published the will
+		return nil
+	default:
+		s.Kind, s.At = trace.Stored, at
+	}
+	f.Record(s)
+	return err
 }

@@ -126,6 +126,10 @@ type Message struct {
 	Withdrawn bool
 }
 
+// IsClientWill reports whether m is the will of a client. Delayed messages and disconnect events
+// are only stored as wills.
+func (m *Message) IsClientWill() bool { return m.Will && !KindOf(m.Client).IsHidden() }
+
 // Record is a stored Message. Its byte slices are shared and must never be modified, and its
 // strings may share their memory. Callers may keep both, except as described at Events.Records.
 type Record struct {
@@ -134,6 +138,7 @@ type Record struct {
 	Payload  []byte
 	QoS      byte
 	Retain   bool
+	Will     bool // see Message.IsClientWill; only for operators, because MQTT has no such flag
 	Origin   uint64
 	Expires  int64 // Unix milliseconds, or 0 if the message never expires
 	Forward  []byte
@@ -263,12 +268,12 @@ type Retained interface {
 	//
 	// FindRetained first waits until the store has applied every message below the given positions.
 	// The records have Retain set, and have the same positions as when they were passed to the
-	// sink. They may lack their Publisher, which most subscriptions do not need.
+	// sink. They may lack Publisher and Will, which most subscriptions do not need.
 	//
 	// A RetainedView returns ErrBehind if it lags for several seconds. See FindRetainedAfterLag.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
-	// AddPublishers sets the Publisher of records that FindRetained has returned. It may omit the
-	// publisher of a message that has been replaced since.
+	// AddPublishers sets Publisher and Will in records that FindRetained has returned. It may omit
+	// them for a message that has been replaced since.
 	AddPublishers(recs []Record) error
 	// SetRetained makes m the retained message of its topic without delivering it to existing
 	// subscriptions. m must have Retain set. Unlike Log.Append, it calls done only when the message

@@ -115,7 +115,7 @@ func delayedOf(c *store.Clock, d *store.Delayed, limit int) DelayedMessage {
 	m := &d.Message
 	rec := &store.Record{
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Expires: m.Expires, Forward: m.Forward,
-		Order: store.Order{Time: d.Received}, Publisher: store.NewPublisher(d.Publisher, d.User),
+		Order: store.Order{Time: d.Received}, Publisher: store.NewPublisher(d.Publisher, d.User), Will: d.Message.Will,
 	}
 	return DelayedMessage{ID: delayedID(d.Key), Due: c.ToWall(d.Due), Client: d.Publisher, User: d.User, Message: seenOf(c, rec, "", limit)}
 }

@@ -24,6 +24,7 @@ type Seen struct {
 	Client     string             `json:"client,omitempty" doc:"The client ID of the publisher. Absent for the messages of operators and RocketMQ applications, for those that an older version stored, and for a value from the topic tree."`
 	User       string             `json:"user,omitempty" doc:"The publisher's authenticated user name. Absent if there is none."`
 	Retained   bool               `json:"retained" doc:"Whether the message was published with RETAIN set."`
+	Will       bool               `json:"will,omitempty" doc:"The message is the will of its client, which the broker published because the connection ended. Absent for a value from the topic tree."`
 	Size       int                `json:"size" doc:"The size of the whole payload in bytes."`
 	Payload    *string            `json:"payload,omitempty" doc:"The payload, or its beginning if truncated is set. Lists contain at most 4096 bytes of it. Only returned to operators."`
 	Truncated  bool               `json:"truncated,omitempty" doc:"True if payload is only the beginning of the payload."`
@@ -62,7 +63,7 @@ func (a *Admin) clock() *store.Clock { return a.opts.Sessions.Clock() }
 
 // seenOf copies a record for display, with up to limit bytes of its payload.
 func seenOf(c *store.Clock, rec *store.Record, id string, limit int) Seen {
-	s := Seen{ID: id, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
+	s := Seen{ID: id, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Will: rec.Will, Size: len(rec.Payload)}
 	by := rec.Publisher.Clone()
 	s.Client, s.User = by.Client, by.User
 	if rec.Order.Time != 0 {
@@ -134,6 +135,15 @@ const (
 )
 
 func logID(p store.Position) string { return fmt.Sprintf(logIDFormat, uint64(p.Queue), p.Offset) }
+
+// parseLogID is the inverse of logID. It returns nil for another kind of ID.
+func parseLogID(id string) *store.Position {
+	var at store.Position
+	if _, err := fmt.Sscanf(id, logIDFormat, &at.Queue, &at.Offset); err != nil {
+		return nil
+	}
+	return &at
+}
 
 // Payload returns the whole payload of a message, given its topic and Seen.ID. The caller must not
 // modify the result.

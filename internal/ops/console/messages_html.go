@@ -125,7 +125,7 @@ func messageTime(m *admin.Seen) node {
 
 // payloadPreview returns the beginning of a payload as a single line.
 func payloadPreview(m *admin.Seen, retained bool) node {
-	mark := when(retained, tag("retained"), " ")
+	mark := group(when(retained, tag("retained"), " "), when(m.Will, tag("will"), " "))
 	switch {
 	case m.Size == 0:
 		return group(mark, faint("empty"))

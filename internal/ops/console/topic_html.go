@@ -92,7 +92,7 @@ func (p *topicPage) messageCard(m *admin.Seen) node {
 	return el("div.card",
 		el("p.meta", messageTime(m), el("span", "QoS ", m.QoS),
 			el("span", size(m.Size), either(p.IsJSON, " of JSON", either(binary, " of binary data", ""))),
-			when(m.Client != "", el("span.from", "from ", publisher(m))), when(m.Retained, tag("retained")),
+			when(m.Client != "", el("span.from", "from ", publisher(m))), when(m.Retained, tag("retained")), when(m.Will, tag("will")),
 			when(m.ID != "" && m.Size != 0, el("a.aside", href("/payload", "topic", m.Topic, "id", m.ID), "Download"))),
 		when(m.Truncated, el("p.warn", "The payload is cut. ",
 			either(m.ID != "", "Download it to see all "+size(m.Size)+".", "The node has kept only its beginning."))),

@@ -105,6 +105,9 @@ func payload(m *admin.Seen) string {
 // preview formats the beginning of a payload for a table.
 func preview(m *admin.Seen) string { return termtext.Truncate(termtext.Escape(payload(m)), 60) }
 
+// sender formats the client ID of a message's publisher for a table, and marks a will.
+func sender(m *admin.Seen) string { return join(" ", m.Client, when(m.Will, "(will)")) }
+
 func qos(level byte) string { return strconv.Itoa(int(level)) }
 
 // addMessage appends the lines that describe a message.
@@ -112,6 +115,7 @@ func (d *details) addMessage(m *admin.Seen) {
 	d.add("Time", timestamp(m.Time))
 	d.add("QoS", qos(m.QoS))
 	d.add("Publisher", m.Client+when(m.User != "", " (user "+m.User+")"))
+	d.add("Will", when(m.Will, "yes"))
 	d.add("Expires", timestamp(m.Expires))
 	if p := m.Properties; p != nil {
 		d.add("Payload format", p.PayloadFormat)

@@ -27,7 +27,7 @@ type Messages struct {
 
 func messageView(empty string) view[admin.Seen] {
 	return view[admin.Seen]{"TIME ID TOPIC QOS RETAIN SIZE CLIENT USER PAYLOAD", func(m *admin.Seen) []string {
-		return []string{timestamp(m.Time), m.ID, m.Topic, qos(m.QoS), yesNo(m.Retained), byteSize(m.Size), m.Client, m.User, preview(m)}
+		return []string{timestamp(m.Time), m.ID, m.Topic, qos(m.QoS), yesNo(m.Retained), byteSize(m.Size), sender(m), m.User, preview(m)}
 	}, empty}
 }
 

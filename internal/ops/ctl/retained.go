@@ -26,7 +26,7 @@ type retainedList struct {
 func (c *retainedList) Execute(ctx context.Context, e *Env) error {
 	list := pages{path: "/retained", query: params("filter", c.Filter), field: "messages", limit: c.Limit}
 	return view[admin.Seen]{"TOPIC TIME QOS SIZE CLIENT USER PAYLOAD", func(m *admin.Seen) []string {
-		return []string{m.Topic, timestamp(m.Time), qos(m.QoS), byteSize(m.Size), m.Client, m.User, preview(m)}
+		return []string{m.Topic, timestamp(m.Time), qos(m.QoS), byteSize(m.Size), sender(m), m.User, preview(m)}
 	}, fmt.Sprintf("No retained messages match %q.", c.Filter)}.printPages(ctx, e, list)
 }
 

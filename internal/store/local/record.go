@@ -71,7 +71,7 @@ const (
 	flagExpires byte = 0x10
 	flagForward byte = 0x20
 	flagClient  byte = 0x40
-	flagWill    byte = 0x80 // the message is a will; set together with flagClient
+	flagWill    byte = 0x80 // the message is a will; with flagClient, the record also deletes it
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -182,9 +182,9 @@ func layOutMessage(m *store.Message) (f messageLayout) {
 		le.PutUint16(f.fixed[f.n:], uint16(len(m.Client)))
 		le.PutUint16(f.fixed[f.n+2:], m.PacketID)
 		f.n += 4
-		if m.Will {
-			flags |= flagWill
-		}
+	}
+	if m.Will {
+		flags |= flagWill
 	}
 	length := f.n + len(m.Topic) + len(m.Forward) + len(m.Client) + publisherSize(m.Publisher) + len(m.Payload)
 	kind := kindMessage
@@ -262,6 +262,7 @@ func decodeMessage(rec *store.Record, h *header, b []byte) (client string, packe
 	rec.Topic, b = unsafeString(b[:h.topicLen]), b[h.topicLen:]
 	rec.Forward, b = b[:forwardLen:forwardLen], b[forwardLen:]
 	client, b = unsafeString(b[:clientLen]), b[clientLen:]
+	rec.Will = h.flags&flagWill != 0 && !store.KindOf(client).IsHidden()
 	if h.hasPublisher {
 		rec.Publisher, b, ok = cutPublisher(b)
 		if !ok {

@@ -97,7 +97,7 @@ func (d *sinkBuffer) flushWithHeld(sink func([]store.Record), held []heldMessage
 
 // setUnwritten makes r the record of the QoS 0 message m, whose memory it then shares.
 func setUnwritten(r *store.Record, m *store.Message) {
-	r.Offset, r.Topic, r.Payload, r.Retain = -1, m.Topic, m.Payload, m.Retain
+	r.Offset, r.Topic, r.Payload, r.Retain, r.Will = -1, m.Topic, m.Payload, m.Retain, m.Will
 	r.Origin, r.Expires, r.Forward, r.Publisher = m.Origin, m.Expires, m.Forward, m.Publisher
 }
 

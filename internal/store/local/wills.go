@@ -43,8 +43,8 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	// A QoS 0 message leaves no record in the log to show that it was published, so the will is
 	// deleted before the message is delivered. A retained will is stored as the topic's retained
 	// message before that deletion. Otherwise a crash could leave a retained "online" status for a
-	// dead client.
-	msg.Client, msg.Will = "", false
+	// dead client. Without a client, Will only marks the message.
+	msg.Client, msg.Will = "", m.IsClientWill()
 	if !m.Withdrawn {
 		err = s.prepareQoS0Will(&msg)
 	}

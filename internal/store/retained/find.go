@@ -53,6 +53,7 @@ func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) 
 		return rec, false, err
 	}
 	annotation, err := annotationOf(snap, &e.rec.Record)
-	e.rec.Publisher, e.rec.Order.Time = parseAnnotation(annotation), e.rec.time
+	e.rec.Publisher, e.rec.Will = parseAnnotation(annotation)
+	e.rec.Order.Time = e.rec.time
 	return e.rec.Record, err == nil, err
 }

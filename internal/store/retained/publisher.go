@@ -17,8 +17,19 @@ import (
 // After a rollback, that version replaces entries without updating their publishers. The value in
 // the view thus begins with the position of the message to which it belongs.
 
-// Annotation returns the annotation for a record whose message p published. It is nil if the
-// publisher is unknown.
+// annotatedWill is a bit in the byte that may follow the names in an annotation.
+const annotatedWill = 1
+
+// AnnotationOf returns the annotation for the record of m. It is nil if the publisher is unknown.
+func AnnotationOf(m *store.Message) []byte {
+	b := Annotation(m.Publisher)
+	if b != nil && m.IsClientWill() {
+		b = append(b, annotatedWill)
+	}
+	return b
+}
+
+// Annotation is AnnotationOf for a message that p published, and that is not a will.
 func Annotation(p store.Publisher) []byte {
 	if p == (store.Publisher{}) {
 		return nil
@@ -26,15 +37,15 @@ func Annotation(p store.Publisher) []byte {
 	return view.AppendString(view.AppendString(make([]byte, 0, p.Size()+4), p.Client), p.User)
 }
 
-// parseAnnotation returns the zero value for a malformed annotation. It ignores trailing bytes, so
+// parseAnnotation returns the zero values for a malformed annotation. It ignores trailing bytes, so
 // that later versions can add fields.
-func parseAnnotation(b []byte) store.Publisher {
+func parseAnnotation(b []byte) (_ store.Publisher, isWill bool) {
 	d := view.Decoder{B: b}
 	p := store.NewPublisher(d.String(), d.String())
 	if d.Err == nil {
-		return p
+		return p, len(d.B) > 0 && d.B[0]&annotatedWill != 0
 	}
-	return store.Publisher{}
+	return store.Publisher{}, false
 }
 
 func publisherKey(topic string) []byte { return append([]byte{keyPublisher}, topic...) }
@@ -74,7 +85,7 @@ func (v *View) AddPublishers(recs []store.Record) error {
 		if err != nil {
 			return err
 		}
-		recs[i].Publisher = parseAnnotation(annotation)
+		recs[i].Publisher, recs[i].Will = parseAnnotation(annotation)
 	}
 	return nil
 }

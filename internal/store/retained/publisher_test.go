@@ -77,3 +77,16 @@ func TestStalePublisherIsIgnored(t *testing.T) {
 	}))
 	w.wantPublishers(v, "a{ }")
 }
+
+func TestAnnotationMarksAWill(t *testing.T) {
+	by := store.Publisher{Client: "pump-7", User: "ann"}
+	for want, m := range map[string]store.Message{
+		annotationOfAnn:          {Publisher: by},
+		annotationOfAnn + "\x01": {Publisher: by, Client: "pump-7", Will: true},
+	} {
+		got := AnnotationOf(&m)
+		if parsed, isWill := parseAnnotation(got); string(got) != want || parsed != by || isWill != m.Will {
+			t.Errorf("the annotation %q is read as %v, %v, want %q", got, parsed, isWill, want)
+		}
+	}
+}

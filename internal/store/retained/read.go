@@ -90,7 +90,8 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 	if t.qu.caughtUp && v.isLate(e.rec.Position) {
 		v.stats.Late.Add(1)
 		rec := e.rec.Record
-		rec.Publisher, rec.Order.Time = parseAnnotation(en.Annotation), e.rec.time
+		rec.Publisher, rec.Will = parseAnnotation(en.Annotation)
+		rec.Order.Time = e.rec.time
 		v.opts.Late(&rec)
 	}
 	return errors.Join(t.put(prev, e), t.putPublisher(prev, e, en.Annotation))

@@ -108,6 +108,7 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 		Topic: name, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
 		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties), Publisher: d.readPublisher(&f),
 	}
+	s.Record.Will = s.Record.Publisher.Client != "" && isWillKey(f.key, s.Record.Origin)
 	if f.after != nil {
 		s.After, s.Resent = ParseResentAfter(f.after)
 	}

@@ -66,7 +66,7 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
 			m.Topic, r.size, limit, store.ErrTooLarge)
 	}
-	r.annotation = retained.Annotation(m.Publisher)
+	r.annotation = retained.AnnotationOf(m)
 	r.size += int64(len(r.annotation))
 	if err := l.budget.Acquire(r.size); err != nil {
 		return nil, err

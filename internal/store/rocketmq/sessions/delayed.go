@@ -52,7 +52,7 @@ func (k *Keeper) checkSendable(m *store.Message) error {
 	if _, err := k.registry.SelectQueue(m.Topic); errors.Is(err, store.ErrTopic) {
 		return err
 	}
-	return k.producer.Encode(m, willKey("", 0), func(codec.Encoded, string) error { return nil })
+	return k.producer.Encode(m, codec.WillKey("", 0), func(codec.Encoded, string) error { return nil })
 }
 
 func cloneDelayed(d *store.Delayed) *store.Delayed {

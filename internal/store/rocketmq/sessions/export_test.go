@@ -17,9 +17,6 @@ const (
 	PauseTimeout = pauseTimeout
 )
 
-// WillKey returns the UNIQ_KEY of a will.
-func WillKey(client string, id uint64) string { return willKey(client, id) }
-
 // SumOf returns store.Intent.Sum of a message.
 func SumOf(m *store.Message) uint64 { return sumOf(m) }
 

@@ -2,13 +2,9 @@ package sessions
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -58,14 +54,6 @@ type willSend struct {
 	lastFence    uint64        // sessionlog.Core.LastFence before the claim
 }
 
-// willKey returns the UNIQ_KEY of a will message, which is the same on every node.
-func willKey(client string, id uint64) string {
-	var b [16]byte
-	binary.BigEndian.PutUint64(b[:], xxhash.Sum64String(client))
-	binary.BigEndian.PutUint64(b[8:], id)
-	return strings.ToUpper(fmt.Sprintf("%x", b))
-}
-
 // AppendWill sends a will message. It may block on the network to select a queue, or to search for
 // the message if the will was claimed before. seq is nil for a message without predecessors, and
 // retain is nil unless the message is to be retained.
@@ -102,7 +90,7 @@ func (w *willSend) claimWill(m *store.Message) error {
 	if before.Since != 0 {
 		ctx, cancel := context.WithTimeout(w.k.ctx, w.k.opts.QueueFailover)
 		defer cancel()
-		switch at, found, err := w.k.findAttempt(ctx, w.topic, willKey(w.client, w.id), before.At, before.Since); {
+		switch at, found, err := w.k.findAttempt(ctx, w.topic, codec.WillKey(w.client, w.id), before.At, before.Since); {
 		case errors.Is(err, errQueueGone):
 		case err != nil:
 			return fmt.Errorf("check whether the will of %.200q was already published: %w", w.client, err)
@@ -140,7 +128,7 @@ func (w *willSend) encode(m *store.Message) error {
 		at := store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
 		w.claim = sessionlog.Claim{At: at, Since: k.now()}
 	}
-	return k.producer.Encode(m, willKey(w.client, w.id), func(out codec.Encoded, _ string) error {
+	return k.producer.Encode(m, codec.WillKey(w.client, w.id), func(out codec.Encoded, _ string) error {
 		var after codec.ResentAfter
 		if w.isRetry {
 			after = codec.ResentAfter{Offset: w.outbox.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
@@ -65,7 +65,7 @@ func TestWillIsClaimedBeforeItIsSent(t *testing.T) {
 			if want := []string{"claimed", "sent"}; !slices.Equal(steps, want) {
 				t.Errorf("when the append completed, the will was %v, want %v", steps, want)
 			}
-			if m := f.Brokers[0].Appended()[0]; m.Key != sessions.WillKey("c", 7) || m.After != "" || one.At.Queue != claim.At.Queue {
+			if m := f.Brokers[0].Appended()[0]; m.Key != codec.WillKey("c", 7) || m.After != "" || one.At.Queue != claim.At.Queue {
 				t.Errorf("sent as %+v, at %v; the claim is %+v", m, one.At, claim)
 			}
 		}
@@ -164,7 +164,7 @@ func TestWillOfADeadNode(t *testing.T) {
 			got := f.Brokers[0].Appended()
 			steps, _ = willSteps(t, f, again, 7)
 			steps = steps[1:] // the steps of the second node
-			if len(got) != 1 || got[0].Key != sessions.WillKey("c", 7) || stored == (len(got[0].After) > 0 && len(steps) == 2) {
+			if len(got) != 1 || got[0].Key != codec.WillKey("c", 7) || stored == (len(got[0].After) > 0 && len(steps) == 2) {
 				t.Errorf("stored %v: appended %+v, and the will was %v", stored, got, steps)
 			}
 		}
