@@ -21,7 +21,7 @@ func (n *Node) describeListeners() (all []admin.Listener) {
 	}
 
 	isLate := slices.ContainsFunc(n.late.ports, func(p *latePort) bool { return p.key == "consolePort" })
-	if c := &n.cfg.Console; n.console.addr != nil || isLate { // the node runs on if the port is busy
+	if c := &n.cfg.Console; n.console.addr != nil || isLate { // a busy port stays closed
 		one := admin.Listener{Service: "console", Protocol: "http", Hosts: c.Address, Port: boundPort(n.console.addr, c.Port)}
 		if c.CertFile != "" {
 			one.Protocol = "https"

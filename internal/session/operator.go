@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -36,6 +37,39 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 		return true, m.discardBacklog(old)
 	}
 	return true, m.remove(old)
+}
+
+// EndOfflineSession deletes the session of an offline client, but only if the session still has the
+// given store.Sessions.Revision. It never disconnects a client, and never deletes the session of a
+// consumer. It reports whether it has deleted the session.
+func (m *Manager) EndOfflineSession(id string, revision uint64) (deleted bool, err error) {
+	m.withOfflineSession(id, func(old *store.Session) {
+		var current uint64
+		current, err = m.opts.Store.Revision(id)
+		if err != nil || current != revision || old.ConnectedElsewhere || old.Kind() != store.KindClient {
+			return
+		}
+		// The store checks the revision again, because the client may connect to another node.
+		err = m.removeRevision(old, revision)
+		deleted = err == nil
+	})
+	if errors.Is(err, store.ErrTakenOver) {
+		return false, nil
+	}
+	return deleted, err
+}
+
+// removeRevision is remove with a store.Change.Revision.
+func (m *Manager) removeRevision(old *store.Session, revision uint64) error {
+	ch := &store.Change{Kind: store.Remove, Client: old.Client, Revision: revision}
+	if m.opts.Capabilities.Will && old.Will != nil && old.WillAt != 0 {
+		ch.WillAt = store.Immediately
+	}
+	if err := m.change(ch); err != nil {
+		return err
+	}
+	m.groups.Forget(old)
+	return nil
 }
 
 // evict disconnects a client if it is connected to this node, and holds its ID until the caller

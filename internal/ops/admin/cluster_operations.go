@@ -7,6 +7,9 @@ func remoteOperations() []remoteOperation {
 		// One client
 		opLocateClient, opShowClient, opDisconnect, opEndSession, opEvidence, opExplain,
 
+		// Many clients
+		opDeleteSessions,
+
 		// Lists
 		opConnections, opTop, opGroups, opBridges, opDiscardSetAside,
 

@@ -45,7 +45,8 @@ func TestOperationsNeedTheRightsOfTheirRoutes(t *testing.T) {
 	routes := map[string]string{
 		opLocateClient.name: "get /client", opShowClient.name: "get /client",
 		opDisconnect.name: "post /client/disconnect", opEndSession.name: "delete /client",
-		opEvidence.name: "get /explain", opExplain.name: "get /explain", opReceivers.name: "get /topic",
+		opDeleteSessions.name: "post /sessions/delete",
+		opEvidence.name:       "get /explain", opExplain.name: "get /explain", opReceivers.name: "get /topic",
 		opConnections.name: "get /clients", opTop.name: "get /clients/top", opGroups.name: "get /groups",
 		opBridges.name: "get /bridges", opDiscardSetAside.name: "delete /bridge/set-aside",
 		opStartTrace.name: "post /follow", opStopTrace.name: "delete /follow", opTraces.name: "get /follow",

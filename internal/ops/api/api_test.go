@@ -203,6 +203,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 			"POST /users/delete":      `{"usernames":["d"]}`,
 			"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
 			"POST /log-level":         `{}`,
+			"POST /sessions/delete":   `{"sessions":[{"id":"dev-9","revision":"7"}]}`,
 			"POST /retire":            `{"broker":"b"}`,
 			"POST /rewind":            `{"kind":"group","name":"$share/g/b","to":"1h"}`,
 			"POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`,

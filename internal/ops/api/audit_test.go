@@ -31,6 +31,7 @@ func auditCases() map[string]auditCase {
 		"POST /request":           {`{"topic":"a/{id}","timeout":0.01}`, "request", "a/{id}", "no reply"},
 		"POST /retire":            {`{"broker":"a","to":"b"}`, "retire broker", `"a" to "b": waiting`, "done"},
 		"POST /rewind":            {`{"kind":"session","name":"c","to":"1h"}`, "rewind", `session "c" to "1h"`, "nothing to rewind"},
+		"POST /sessions/delete":   {`{"sessions":[{"id":"a"},{"id":"b"}]}`, "delete sessions", `0 of 2, from "a" to "b"`, "done"},
 		"POST /users":             {`[{"username":"a"},{"username":"b"}]`, "set user", `2 users: "a", "b"`, "done"},
 		"POST /users/delete":      {`{"usernames":["v"]}`, "delete user", "v", "done"},
 		"POST /users/import":      {"", "import users", "a file", noTransfer},

@@ -58,6 +58,7 @@ func New(a *admin.Admin, log *slog.Logger) *API {
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
 	api.nodeRoutes()
 	api.clientRoutes()
+	api.sessionRoutes()
 	api.messageRoutes()
 	api.requestRoutes()
 	api.statisticsRoutes()

@@ -13,7 +13,7 @@ type Sessions struct {
 	List    sessionsList    `cmd:"" default:"withargs" aliases:"ls" help:"List the persistent sessions of all nodes (the default)."`
 	Show    clientsShow     `cmd:"" aliases:"get" help:"Show a session and its subscriptions."`
 	Backlog sessionsBacklog `cmd:"" help:"Show the messages that are waiting for an offline client."`
-	Delete  sessionsDelete  `cmd:"" aliases:"rm" help:"Delete a session with its subscriptions and pending messages, and disconnect its client."`
+	Delete  sessionsDelete  `cmd:"" aliases:"rm" help:"Delete one session or all that match, with their subscriptions and pending messages."`
 }
 
 type sessionsList struct {
@@ -61,21 +61,4 @@ func (c *sessionsBacklog) Execute(ctx context.Context, e *Env) error {
 		entries[i].value = m
 	}
 	return messageView("").printAll(e, entries)
-}
-
-type sessionsDelete struct {
-	confirmation
-	ID string `arg:"" help:"Client ID."`
-}
-
-// Execute implements Command.
-func (c *sessionsDelete) Execute(ctx context.Context, e *Env) error {
-	if err := c.confirm(ctx, e, fmt.Sprintf("delete the session of client %q and its pending messages", c.ID)); err != nil {
-		return err
-	}
-	var response object[admin.NodeRef]
-	if err := e.API.Delete(ctx, "/client", params("id", c.ID), &response); err != nil {
-		return err
-	}
-	return e.report(response, "deleted the session of client %q%s", c.ID, onNode(response.value))
 }
