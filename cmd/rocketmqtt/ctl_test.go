@@ -93,6 +93,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 	for _, c := range [][2]string{
 		{"topics top --sort bytes", "fleet/7/set"}, // first, while the message is still recent
 		{"status", "Health healthy"},
+		{"status", "Console http, port " + strings.TrimPrefix(n.console, "127.0.0.1:") + " on 127.0.0.1"},
 		{"stats --span day clients --json", `"values":{"clients":`},
 		{"nodes", "NODE SELF LAST-SEEN"},
 		{"log-level debug --for 1m", "the log level is debug until"},
@@ -135,6 +136,8 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"retained clear fleet/+/set --yes", "cleared 1 retained message"},
 		{"sessions delete asleep --yes", `deleted the session of client "asleep"`},
 		{"import --any-user --again " + filepath.Join(files, "export.jsonl"), "session"},
+		{"sessions delete sleep --offline --user nobody --subscription fleet/7/set", "no sessions match"},
+		{"sessions delete --offline --yes", "deleted 1 session"},
 		{"messages publish news hello -r --property a=b;c --content-type text/plain --expiry 1d", `published 5 B to "news"`},
 		{"retained list news --json", `{"name":"a","value":"b;c"}`},
 		{"clients disconnect dev-1 -y", `disconnected client "dev-1"`},
@@ -157,6 +160,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 	n.expect("messages request nobody hello --wait 1s --json", 1, `"mayHaveArrived":false`)
 	n.expect("messages receipt nobody log-0-0", 1, "unknown: the log has no such message")
 	n.expect("explain silent/topic", 1, "CAUSE nothing was published")
+	n.expect("explain --user nobody", 1, `CAUSE no client of user "nobody"`)
 	n.expect("retire broker-b --to broker-c", 2, "rolled back to version 0.4")
 	n.expect("retire broker-b --to broker-c -y", 1, "does not run on RocketMQ")
 	n.expect("bridges discard cloud fleet/# -y", 1, `this node has no bridge "cloud"`)

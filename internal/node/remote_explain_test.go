@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,5 +115,44 @@ func TestExplainKeepsTheTextOfClients(t *testing.T) {
 		c := startOperatedCluster(t)
 		c.nodes[1].Connect("pump").Subscribe("fleet/7/this node", 1)
 		c.nodes[0].expectOutput("explain fleet/7/set --client pump", "online on node mqtt-1", "fleet/7/this node")
+	})
+}
+
+func TestExplainFindsTheClientsOfAUserOnAnyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t, passwordFileWith(t, "meter-3"))
+		meter := c.nodes[1].Connect("random-1", loggedInAs("meter-3"))
+		for _, flag := range []string{"--user", "--client"} {
+			c.expectExplanation(flag+" meter-3", `user "meter-3" is connected as "random-1"`, "online on node mqtt-1", "<nil>$")
+		}
+
+		meter.Drop()
+		c.expectExplanation("--user meter-3", `last seen as "random-1"`, "CAUSE +the client disconnected . s ago on node mqtt-1")
+		c.expectExplanation("--user meter-4", `CAUSE +no client of user "meter-4"`)
+	})
+}
+
+// A node that is too old to answer looks like one whose frames are lost.
+func TestExplainFindsAUserOnASilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t, passwordFileWith(t, "meter-3"))
+		c.nodes[1].Connect("random-1", loggedInAs("meter-3"))
+		time.Sleep(time.Second)
+		c.lost.Store(regexp.MustCompile(""))
+		c.nodes[0].expectOutput("explain --client meter-3", `user "meter-3" is connected as "random-1"`, "UNKNOWN .*not covered")
+	})
+}
+
+func TestExplainFindsALateSubscriptionOnRocketMQ(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t)
+		writer, reader := c.nodes[2].Connect("writer"), c.nodes[1].Connect("reader")
+		writer.Publish("fleet/7/set", "on", 1)
+		reader.Subscribe("fleet/7/set", 1)
+		c.expectExplanation("fleet/7/set --client reader", "CAUSE +the client subscribed after the last message")
+
+		writer.Publish("fleet/7/set", "off", 1)
+		reader.ReceiveMessage("fleet/7/set", "off", 1)
+		c.expectExplanation("fleet/7/set --client reader", "<nil>$")
 	})
 }

@@ -14,6 +14,8 @@ import (
 type explainRequest struct {
 	Topic  string `json:"topic,omitempty"`
 	Client string `json:"client,omitempty"`
+	// User replaces Client if no client of that user is connected.
+	User string `json:"user,omitempty"`
 	// Others holds what the nodes other than the one that runs the checks have seen.
 	Others []evidence `json:"others,omitempty"`
 }
@@ -39,22 +41,40 @@ var (
 	}
 )
 
-// Explain is Admin.Explain for the whole cluster. Every node reports what it has seen of the topic
-// and the client, and one node runs the checks on all of that evidence. That is the node with the
-// client's connection, or else this one.
-func (c *Cluster) Explain(ctx context.Context, name, client string) (*Explanation, error) {
-	// JSON cannot carry invalid UTF-8, and no node accepts it in a topic or a client ID.
-	if c.IsStandalone() || name+client == "" || !utf8.ValidString(name) || !utf8.ValidString(client) {
+// Explain is Admin.Explain for the whole cluster. Many devices choose a random client ID, so the
+// client can also be given by its user. An ID that no client has is tried as a user name too.
+func (c *Cluster) Explain(ctx context.Context, name, client, user string) (*Explanation, error) {
+	switch {
+	case client != "" && user != "":
+		return nil, &Error{Kind: Invalid, Title: "both a client and a user were given", Hint: "specify only one of them"}
+	case user != "":
+		return c.explainUser(ctx, name, user, c.findUserClients(ctx, name, user))
+	case name+client == "":
 		return c.local.Explain(name, client)
+	}
+
+	out, err := c.explain(ctx, explainRequest{Topic: name, Client: client})
+	if err != nil || !out.isAbsent {
+		return out, err
+	}
+	return c.explainAsUser(ctx, name, client, out)
+}
+
+// explain has every node report what it has seen of the topic and the client, and one node run the
+// checks on all of that evidence. That is the node with the client's connection, or else this one.
+func (c *Cluster) explain(ctx context.Context, question explainRequest) (*Explanation, error) {
+	// JSON cannot carry invalid UTF-8, and no node accepts it in a topic or a name.
+	if c.IsStandalone() || !utf8.ValidString(question.Topic) || !utf8.ValidString(question.Client+question.User) {
+		return c.local.newExplainer(question).run(), nil
 	}
 
 	// The session log can name an owner that is not, or no longer, listed as running.
 	nodes := c.members()
-	if owner, known := c.ownerOf(client); known && !slices.ContainsFunc(nodes, func(m member) bool { return m.id == owner.id }) {
+	owner, known := c.ownerOf(question.Client)
+	if known && !slices.ContainsFunc(nodes, func(m member) bool { return m.id == owner.id }) {
 		nodes = append(nodes, owner)
 	}
 
-	question := explainRequest{Topic: name, Client: client}
 	answers := opEvidence.ask(ctx, c, nodes, question)
 	explainOn := func(i int) (Explanation, error) {
 		return opExplain.askOne(ctx, c, answers[i].node, question.withEvidence(answers, i))

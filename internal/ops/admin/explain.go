@@ -19,10 +19,15 @@ type Explanation struct {
 	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if no problem was found."`
 	Remedy  string `json:"remedy,omitempty" doc:"How to remove the cause."`
 	Unknown string `json:"unknown,omitempty" doc:"What could not be checked, including the nodes that gave no answer. If it is present, the absence of a cause does not mean that the message arrives."`
+	Client  string `json:"client,omitempty" doc:"The client ID that was checked, if it was found through the name of its user."`
 
 	NodeRef // in a cluster, the node that ran the checks
 
 	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The nodes whose events and subscribers were checked. Absent on a standalone broker."`
+
+	// isAbsent means that the client has neither a connection nor a session, and isUnknown that no
+	// node remembers it either. The node that the operator has asked finds that out itself.
+	isAbsent, isUnknown bool
 }
 
 // Step is the finding of one check.
@@ -62,6 +67,7 @@ type explainer struct {
 	client   *Client          // nil until checkClient has found it
 	lookedUp bool             // findLastMessage has run
 	last     *Seen            // the last message on the topic, if one was found; its Time is set
+	lastAt   *store.Position  // where that message is in the log, or nil
 	logged   []store.Position // of the latest QoS 1 and 2 messages on the topic
 	fallback Explanation      // the cause to report if no check fails
 }
@@ -71,7 +77,7 @@ type explainer struct {
 // uses only what this node has seen; see Cluster.Explain.
 func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	if name == "" && client == "" {
-		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID, or both"}
+		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID or a user"}
 	}
 	return a.newExplainer(explainRequest{Topic: name, Client: client}).run(), nil
 }
@@ -93,6 +99,8 @@ func (e *explainer) run() *Explanation {
 		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkConsumerSession, e.checkOtherNodes, e.checkClient)
 	}
 	switch {
+	case e.question.User != "":
+		checks = append(checks, e.explainAbsentUser)
 	case e.id == "":
 		checks = append(checks, e.noteSubscribers, e.checkWaits, e.checkConsumers, e.checkOtherNodes)
 	case e.topic == "":
@@ -132,11 +140,13 @@ func (e *explainer) here() string {
 }
 
 // unknown records something that this node cannot check.
-func (e *explainer) unknown(text string) {
-	if e.out.Unknown != "" {
-		text = e.out.Unknown + ". Also, " + text
+func (e *explainer) unknown(text string) { e.out.addUnknown(text) }
+
+func (x *Explanation) addUnknown(text string) {
+	if x.Unknown != "" {
+		text = x.Unknown + ". Also, " + text
 	}
-	e.out.Unknown = text
+	x.Unknown = text
 }
 
 // unknownElsewhere records something that only the client's own node could check. That node has

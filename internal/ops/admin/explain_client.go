@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -17,6 +16,7 @@ func (e *explainer) checkClient() bool {
 	one, err := e.a.Client(e.id)
 	var adminErr *Error
 	if errors.As(err, &adminErr) && adminErr.Kind == NotFound {
+		e.out.isAbsent, e.out.isUnknown = true, e.lastEnd() == nil
 		return e.checkUser("") && e.explainAbsence()
 	}
 	if err != nil {
@@ -72,9 +72,14 @@ func formatExpiry(seconds uint32) string {
 	return plural(int64(seconds), "second")
 }
 
-// lastEnd returns the client's last disconnect or refusal, or nil if none is recorded.
+// lastEnd returns the last disconnect or refusal of the client, or of any client of the user in
+// question. It returns nil if none is recorded.
 func (e *explainer) lastEnd() *sighting {
-	return e.newestOfClient(func(ev *Event) bool { return ev.What == disconnected || ev.What == session.ReportRefused })
+	isEnd := func(ev *Event) bool { return ev.What == disconnected || ev.What == session.ReportRefused }
+	if user := truncate(e.question.User); user != "" {
+		return e.newest(func(ev *Event) bool { return ev.User == user && isEnd(ev) })
+	}
+	return e.newestOfClient(isEnd)
 }
 
 func (e *explainer) newestOfClient(match func(*Event) bool) *sighting {
@@ -148,10 +153,7 @@ func (e *explainer) checkSubscription() bool {
 		default:
 			e.step("filter", "%s matches, with QoS %d",
 				cmp.Or(map[bool]string{true: "the client's own p2p topic"}[f.Given], f.Filter), f.QoS)
-			if e.last != nil && !e.last.Retained && f.Since.After(e.last.Time.Add(time.Second)) {
-				e.step("filter",
-					"the subscription is newer than the last message, which was not retained, so the client has not received it")
-			}
+			e.noteLateSubscription()
 			return true
 		}
 	}

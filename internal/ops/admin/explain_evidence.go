@@ -59,7 +59,7 @@ type sighting struct {
 
 // collectEvidence returns this node's evidence. It reads the log only if messages are waiting.
 func (e *explainer) collectEvidence() (own evidence) {
-	if e.topic+e.id == "" || (e.topic != "" && !e.checkTopic()) {
+	if e.topic+e.id+e.question.User == "" || (e.topic != "" && !e.checkTopic()) {
 		return own
 	}
 	e.out = &own.Findings // without the steps of checkTopic, which are the same on every node
@@ -68,10 +68,14 @@ func (e *explainer) collectEvidence() (own evidence) {
 	if e.topic != "" {
 		events = append(events, e.refusedPublish())
 	}
-	if e.id == "" {
+	switch {
+	case e.question.User != "":
+		events = append(events, e.lastEnd())
+		own.Unnamed = e.a.opts.History.refusals.latestUnnamed(e.now)
+	case e.id == "":
 		own.Subscribers = e.a.Receivers(e.topic).Count
 		_ = e.checkStore() && e.checkReads() && e.checkWaits() && e.checkConsumers()
-	} else {
+	default:
 		events = append(events, e.lastEnd(), e.refusedSubscription(), e.unsentMessage())
 		own.Connected, own.Unnamed = e.a.opts.Sessions.Client(e.id) != nil, e.a.opts.History.refusals.latestUnnamed(e.now)
 		own.Endings, own.Drops, own.Groups = e.recentEndings(), e.recentDrops(e.id), e.connectedMembers()

@@ -86,22 +86,30 @@ func (e *explainer) noteDelayed() {
 func (e *explainer) findLastMessage() (searched bool) {
 	e.lookedUp = true
 	var candidates []Seen
+	isUnlogged := false // the last message had QoS 0, which a standalone broker does not log
 	if info := e.a.Topic(e.topic); info != nil {
 		candidates = append(candidates, info.Last)
+		isUnlogged = info.Messages > 0 && info.Last.QoS == 0 && e.a.opts.Brokers == nil
 	}
 	log, err := e.a.Messages(e.topic)
 	if err != nil {
 		e.step("topic", "failed to read the log: %v", err)
 	}
-	for _, m := range append(candidates, log.Messages[:min(len(log.Messages), 1)]...) {
+	// The topic tree dates messages early, so times cannot show whether the log has the last one.
+	if len(log.Messages) > 0 && (!isUnlogged || log.Messages[0].QoS == 0) {
+		candidates = append(candidates, log.Messages[0])
+		if log.Skipped == 0 { // otherwise the list may lack the last message of a busy topic
+			e.lastAt = parseLogID(log.Messages[0].ID)
+		}
+	}
+	for _, m := range candidates {
 		if m.Time != nil && (e.last == nil || m.Time.After(*e.last.Time)) {
 			e.last = &m
 		}
 	}
 	for _, m := range log.Messages {
-		var at store.Position
-		if _, err := fmt.Sscanf(m.ID, logIDFormat, &at.Queue, &at.Offset); err == nil && m.QoS > 0 {
-			e.logged = append(e.logged, at)
+		if at := parseLogID(m.ID); at != nil && m.QoS > 0 {
+			e.logged = append(e.logged, *at)
 		}
 	}
 	return err == nil && log.Older == "" && !log.Incomplete

@@ -38,3 +38,17 @@ func (e *explainer) checkUser(owner string) bool {
 	return e.stop(fmt.Sprintf("the client's user %q was deleted %s", name, e.ago(u.Changed)),
 		"to enroll the device again, give it the password from rocketmqtt users set -- "+shellQuote(name))
 }
+
+// explainAbsentUser is the last check for a user who has no connection, and no client ID to check.
+func (e *explainer) explainAbsentUser() bool {
+	user := e.question.User
+	if !e.checkUser(user) {
+		return false
+	}
+	if e.lastEnd() != nil { // a client was refused before it got an ID
+		return e.explainAbsence()
+	}
+	e.unknown("only recent events are kept, and none of them names this user")
+	return e.stop(fmt.Sprintf("no client of user %q is connected or has a session", user)+e.unnamedRefusals(),
+		"check the exact spelling of the name, that the device logs in with it, and the address and port that it connects to")
+}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -8,20 +9,21 @@ import (
 
 func (p *whyPage) render(bool) content {
 	const title = "Why are messages not arriving?"
-	answer := empty("Enter a topic, a client ID, or both. The node checks each step from the publisher to the client, " +
-		"and reports the first one that blocks the message.")
+	answer := empty("Enter a topic, a client, or both. Name the client by its ID or by its user. The node checks each step " +
+		"from the publisher to the client, and reports the first one that blocks the message.")
 	if p.Explanation != nil {
+		checked := cmp.Or(p.Explanation.Client, p.Client)
 		answer = group(conclusion(p.Explanation),
 			table("table.list.steps", headings("Check", "Result"), each(p.Steps, func(s *admin.Step) node {
 				return el("tr", el("td.whole", el("b", s.About)), el("td", s.Text))
 			})),
-			when(p.Client != "", el("p.pages", el("a", href(clientPath(p.Client)), "View client"))))
+			when(checked != "", el("p.pages", el("a", href(clientPath(checked)), "View client"))))
 	}
 	return content{title: title, menu: "/why", body: group(
 		el("h1", title),
 		el("form.bar", attr("action", "/why"),
 			textField("Topic", "topic", p.Topic, "fleet/7/set"), textField("Client ID", "client", p.Client, "pump-7"),
-			el("button", "Explain")),
+			textField("Or user", "user", p.User, ""), el("button", "Explain")),
 		answer,
 	)}
 }

@@ -38,19 +38,19 @@ func (c *Console) overview(r *http.Request) (page, error) {
 }
 
 type whyPage struct {
-	Topic, Client string
+	Topic, Client, User string
 	*admin.Explanation
 }
 
 // why explains why messages on a topic do not reach a client.
 func (c *Console) why(r *http.Request) (page, error) {
 	q := r.URL.Query()
-	p := &whyPage{Topic: q.Get("topic"), Client: q.Get("client")}
-	if p.Topic == "" && p.Client == "" {
+	p := &whyPage{Topic: q.Get("topic"), Client: q.Get("client"), User: q.Get("user")}
+	if p.Topic+p.Client+p.User == "" {
 		return p, nil
 	}
 	var err error
-	p.Explanation, err = c.Admin.Cluster().Explain(r.Context(), p.Topic, p.Client)
+	p.Explanation, err = c.Admin.Cluster().Explain(r.Context(), p.Topic, p.Client, p.User)
 	return p, err
 }
 

@@ -12,22 +12,26 @@ import (
 // Explain is the explain command.
 type Explain struct {
 	Topic  string `arg:"" optional:"" help:"Topic of the messages, without wildcards."`
-	Client string `placeholder:"ID" help:"ID of the client that should receive the messages."`
+	Client string `placeholder:"ID" help:"ID of the client that should receive the messages. If no client has it, it is tried as a user name."`
+	User   string `placeholder:"NAME" help:"User name of that client, in place of its ID."`
 }
 
 // Help returns the text that is printed after the usage line.
 func (*Explain) Help() string {
-	return "Queries the running node, or all nodes of a cluster. With only --client, it reports that client's state. " +
+	return "Queries the running node, or all nodes of a cluster. Without a topic, it reports the client's state. " +
 		"Exits with status 1 if something blocks the messages. Example: rocketmqtt explain fleet/7/set --client 7"
 }
 
 // Execute implements Command.
 func (c *Explain) Execute(ctx context.Context, e *Env) error {
-	if c.Topic == "" && c.Client == "" {
-		return UsageError("specify a topic, a client with --client, or both")
+	switch {
+	case c.Topic+c.Client+c.User == "":
+		return UsageError("specify a topic, a client with --client or --user, or both")
+	case c.Client != "" && c.User != "":
+		return UsageError("specify either --client or --user")
 	}
 	var found object[admin.Explanation]
-	err := e.API.Get(ctx, "/explain", params("topic", c.Topic, "client", c.Client), &found)
+	err := e.API.Get(ctx, "/explain", params("topic", c.Topic, "client", c.Client, "user", c.User), &found)
 	switch {
 	case err != nil:
 		return err
