@@ -164,6 +164,7 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	if n.metrics != nil {
 		where = n.exporterURL("/readyz")
 	}
+	fault, hasAnswered := errors.AsType[*api.Fault](n.socketErr)
 	switch {
 	case n.overview != nil:
 		problems = n.overview.Problems
@@ -174,6 +175,8 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 		}}, false
 	case n.metrics != nil:
 		problems = n.readiness(ctx)
+	case hasAnswered && fault.Status == http.StatusServiceUnavailable: // it is starting or stopping
+		problems = []health.Problem{{Critical: true, Text: fault.Detail, Hint: fault.Hint}}
 	case n.foreignExporter:
 		return []Finding{{
 			Level: Broken, Text: "the broker is not running, and another program holds exporterPort " + n.cfg.Metrics.Port.String(),

@@ -90,7 +90,7 @@ const nameServerTimeout = 2 * time.Second
 // problem is known yet, it queries the name servers itself.
 func (n *Node) startupStatus() error {
 	if n.client == nil {
-		return errors.New("starting: opening the store")
+		return errors.New("starting: opening the store" + n.describeStep())
 	}
 	if problems := health.Lines(n.problems.List(health.RocketMQ)); len(problems) > 0 {
 		return fmt.Errorf("starting: waiting for RocketMQ: %s", strings.Join(problems, "\n"))
@@ -103,5 +103,5 @@ func (n *Node) startupStatus() error {
 	case err != nil:
 		return fmt.Errorf("starting: waiting for RocketMQ: %w", err)
 	}
-	return errors.New("starting: the RocketMQ name servers are reachable; see the log for what startup is waiting for")
+	return errors.New("starting: the RocketMQ name servers are reachable" + n.describeStep())
 }

@@ -40,7 +40,10 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
-			LogFields: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise maxSessions, or lower maxSessionExpiry"},
+			LogFields: []any{
+				"limit", limits.Sessions, "key", "maxSessions",
+				"hint", "raise maxSessions, or delete unused sessions with rocketmqtt sessions delete --offline",
+			},
 		}
 	}
 	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.isExpired(stored)) {

@@ -74,17 +74,7 @@ func (m *Manager) withOfflineSession(id string, f func(*store.Session)) {
 
 // remove deletes the session of an offline client. If the session still has a will, the will
 // becomes due immediately [MQTT-3.1.2-8].
-func (m *Manager) remove(old *store.Session) error {
-	ch := &store.Change{Kind: store.Remove, Client: old.Client}
-	if m.opts.Capabilities.Will && old.Will != nil && old.WillAt != 0 {
-		ch.WillAt = store.Immediately
-	}
-	if err := m.change(ch); err != nil {
-		return err
-	}
-	m.groups.Forget(old)
-	return nil
-}
+func (m *Manager) remove(old *store.Session) error { return m.removeRevision(old, 0) }
 
 // isExpired reports whether s has expired. The session's client must not be connected to this node.
 func (m *Manager) isExpired(s *store.Session) bool {

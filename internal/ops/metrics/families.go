@@ -184,7 +184,7 @@ func sessions() []family {
 			"Number of sessions with a connected client."),
 		single(gauge, "sessions_stored", func(s *Sources) int64 { return s.StoredSessions },
 			"Number of persistent sessions, whether connected or not. On RocketMQ, every node reports the cluster's total. "+
-				"New ones are refused once maxSessions is reached. In that case, raise maxSessions or lower maxSessionExpiry."),
+				"New ones are refused once maxSessions is reached. In that case, raise maxSessions or delete offline sessions."),
 		single(gauge, "sessions_offline", func(s *Sources) int64 { return s.OfflineSessions },
 			"Number of persistent sessions whose client is not connected. On RocketMQ, every node reports the cluster's total."),
 		single(gauge, "subscriptions", func(s *Sources) int64 { return int64(s.Clients.Subscriptions) },
