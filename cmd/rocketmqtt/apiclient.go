@@ -68,7 +68,12 @@ func (n *nodeFlags) connect(stderr io.Writer) (a *apiclient.Client, cfg *config.
 	if err := node.CheckSocket(cfg); err != nil {
 		return nil, nil, fmt.Errorf("connect to %s: %w\nrun this command as the broker's user, or use --console", node.SocketPath(cfg), err)
 	}
-	return apiclient.Local(node.SocketPath(cfg)), cfg, nil
+	a = apiclient.Local(node.SocketPath(cfg))
+	if n.service != nil && cfg.Store.Persistence {
+		a.NoSocketHint = "if the service is stopped, run sudo systemctl start " + serviceName + "; journalctl -u " + serviceName +
+			" shows its log; if it is running, run this command with sudo"
+	}
+	return a, cfg, nil
 }
 
 // onNode adds the common flags to a command of package ctl, or to a group of such commands.

@@ -45,6 +45,8 @@ const hintNoSocket = "run this command as the broker's user, with the same --con
 type Client struct {
 	// Timeout limits each request, except for streams and deletions.
 	Timeout time.Duration
+	// NoSocketHint, if set, replaces the usual advice after ErrNoLocalNode.
+	NoSocketHint string
 
 	http http.Client
 	base *url.URL
@@ -53,11 +55,11 @@ type Client struct {
 }
 
 // Local returns a client for the node that listens on a Unix socket.
-func Local(socket string) *Client {
+func Local(socket string) (c *Client) {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 		if err != nil {
-			return nil, fmt.Errorf("%w at %s: %w\n%s", ErrNoLocalNode, socket, errors.Unwrap(err), hintNoSocket)
+			return nil, fmt.Errorf("%w at %s: %w\n%s", ErrNoLocalNode, socket, errors.Unwrap(err), cmp.Or(c.NoSocketHint, hintNoSocket))
 		}
 		return nc, nil
 	}
