@@ -14,6 +14,7 @@ contents:
   - {src: "packaging/conf/*.conf", dst: /etc/rocketmqtt, type: config|noreplace, file_info: {mode: 0640, group: rocketmqtt}}
   - {src: "conf/*.conf", dst: /usr/share/rocketmqtt/conf, file_info: {mode: 0644}}
   - {src: "packaging/monitoring/*", dst: /usr/share/rocketmqtt/monitoring, file_info: {mode: 0644}}
+  - {src: "packaging/fail2ban/*.conf", dst: /usr/share/rocketmqtt/fail2ban, file_info: {mode: 0644}}
   - {src: dist/share/man/man1/rocketmqtt.1.gz, dst: /usr/share/man/man1/rocketmqtt.1.gz, file_info: {mode: 0644}}
   - {src: dist/share/bash-completion/completions/rocketmqtt, dst: /usr/share/bash-completion/completions/rocketmqtt, file_info: {mode: 0644}}
   - {src: dist/share/fish/vendor_completions.d/rocketmqtt.fish, dst: /usr/share/fish/vendor_completions.d/rocketmqtt.fish, file_info: {mode: 0644}}

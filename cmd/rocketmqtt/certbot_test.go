@@ -44,6 +44,10 @@ func TestCertbotHook(t *testing.T) {
 	section, _, _ = strings.Cut(section, "\n### ")
 	conf, port, root := t.TempDir(), porttest.Port(t), certtest.Root(t, "root")
 	section = strings.NewReplacer("/etc/rocketmqtt", conf, "chgrp rocketmqtt", "chgrp "+strconv.Itoa(os.Getgid())).Replace(section)
+	// With a certificate that is not due, certbot otherwise neither runs the hook nor saves it.
+	if !regexp.MustCompile(`(?m)^sudo certbot renew .*--force-renewal.* --deploy-hook `).MatchString(section) {
+		t.Error("the recipe has no command for a certificate that already exists")
+	}
 	hook := regexp.MustCompile("#!/bin/sh\n[^`]+").FindString(section)
 	deploy := func(cert *certtest.Cert, withKey bool) error {
 		lineage := t.TempDir()

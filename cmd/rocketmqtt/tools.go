@@ -65,7 +65,7 @@ func toolEnv(stdout, stderr io.Writer) tools.Env {
 	}
 }
 
-// findNode takes the broker's address and signature credentials from the configuration.
+// findNode takes the broker's address and credentials from the configuration.
 func findNode(from tools.Source, secure bool) (tools.Node, error) {
 	s := source{Conf: cmp.Or(from.Conf, os.Getenv("ROCKETMQTT_CONF")), DataDir: from.DataDir, Set: from.Set}
 	cfg, _, err := s.load()
@@ -74,7 +74,7 @@ func findNode(from tools.Source, secure bool) (tools.Node, error) {
 	}
 	e, err := endpoint.Find(cfg, secure)
 	sign := func(id string) (string, string) {
-		c := endpoint.SignatureCredentials(cfg, id)
+		c := endpoint.ConfiguredCredentials(cfg, id)
 		return c.User, c.Password
 	}
 	return tools.Node{

@@ -16,6 +16,7 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir,
 		c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
 	l.completeHooks()
+	l.completePassword()
 	if !l.chooseMethods() {
 		return false
 	}
@@ -32,15 +33,40 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	case c.HasAuthMethod() || (c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly):
 	case len(c.Listeners.Named) > 0 && !l.usesGlobalMethods():
 	case !c.Auth.AllowAnonymous:
-		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey",
+		l.fail("%s: no client could connect, because no authentication is configured: "+
+			"set passwordFile, or username and password, or username and secretKey",
 			l.withSource("allowAnonymous"))
 	case !onLoopback(c.Listeners.BindAddress):
 		beside := func(key string) string { return l.spelledLike("bindAddress", key) }
-		l.fail("%s=%s exposes the broker to other machines without authentication: set %s, or %s and %s, or allow this with %s=true",
+		l.fail("%s=%s exposes the broker to other machines without authentication: "+
+			"set %s, or %s and %s, or %[4]s and %[6]s, or allow this with %s=true",
 			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"),
-			beside("username"), beside("secretKey"), beside("allowAnonymous"))
+			beside("username"), beside("password"), beside("secretKey"), beside("allowAnonymous"))
 	}
 	return true
+}
+
+// completePassword discards the key password unless it is the only secret of username. Versions up
+// to 0.5 ignored that key, and refused only a username without secretKey. In every configuration
+// that they accepted, password must therefore neither admit a client nor be an error.
+func (l *loader) completePassword() {
+	var why string
+	switch {
+	case !l.isSet("password"):
+		return
+	case !l.isSet("username"):
+		why = l.spelledLike("password", "username") + " is not set"
+	case l.isSet("secretKey"):
+		why = l.withSource("secretKey") + " is set, so clients must send a signature"
+	default:
+		if err := auth.CheckPrincipal(l.config.Auth.Username); err != nil {
+			l.fail("%s: %w", l.withSource("username"), err)
+		}
+		return
+	}
+	l.warn("%s has no effect because %s", l.withSource("password"), why)
+	delete(l.settings, "password")
+	l.config.Auth.Password, l.reasons["password"] = "", "ignored: "+why
 }
 
 // defaultAddress returns the default for a key that holds a bind address, and records why. The
@@ -107,6 +133,7 @@ type authMethod struct {
 func authMethods() []authMethod {
 	return []authMethod{
 		{name: auth.LoginFile, keys: []string{"passwordFile"}},
+		{name: auth.LoginPassword, keys: []string{"username", "password"}},
 		{name: auth.LoginToken, keys: []string{"jwtSecretFile", "jwtKeyFile", "jwtKeysUrl"}, anyKey: true},
 		{name: auth.LoginHTTP, keys: []string{"httpLoginUrl"}},
 		{name: auth.LoginSignature, keys: []string{"username", "secretKey"}},
@@ -125,7 +152,7 @@ func (l *loader) chooseMethods() (ok bool) {
 	for _, n := range authMethods() {
 		var present, missing []string
 		for _, k := range n.keys {
-			if l.isSet(k) {
+			if l.isSet(k) && (k != "username" || n.name == l.methodOfUsername()) {
 				present = append(present, k)
 			} else {
 				missing = append(missing, k)
@@ -136,6 +163,9 @@ func (l *loader) chooseMethods() (ok bool) {
 		}
 		named := l.keyListingMethod(n)
 		switch {
+		case len(present) > 0 && slices.Equal(missing, []string{"secretKey"}):
+			l.fail("%s is set, but secretKey is not: set both, or neither; for a plain password, set %s instead of secretKey",
+				l.withSource("username"), l.spelledLike("username", "password"))
 		case len(present) > 0 && len(missing) > 0:
 			l.fail("%s is set, but %s is not: set both, or neither", l.withSource(present[0]), missing[0])
 		case len(missing) > 0 && named != "":
@@ -166,17 +196,35 @@ func (l *loader) chooseMethods() (ok bool) {
 	return len(l.errs) == errs
 }
 
+// methodOfUsername returns the one method that uses the key username.
+func (l *loader) methodOfUsername() string {
+	if l.isSet("password") {
+		return auth.LoginPassword
+	}
+	return auth.LoginSignature
+}
+
 // isSecurityTypo reports whether an unknown key is probably a misspelling of a key that controls
 // authentication or authorization. The second argument is the most similar existing key.
-func isSecurityTypo(unknown, nearest string) bool {
-	switch nearest {
+func isSecurityTypo(unknown, similar string) bool {
+	switch similar {
 	case "allowAnonymous":
 		return false
+	// A misspelled password leaves username without a secret, which is an error already. Versions
+	// up to 0.5 accepted a key such as passwd, so only the other keys count.
+	case "password":
+		var others []string
+		for _, k := range Keys() {
+			if k.Name != similar {
+				others = append(others, k.Name)
+			}
+		}
+		return isSecurityTypo(unknown, nearest(unknown, others))
 	case "login": // be stricter, because unrelated words such as "plugin" also resemble "login"
-		return editDistance(strings.ToLower(unknown), nearest) == 1
+		return editDistance(strings.ToLower(unknown), similar) == 1
 	}
 	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()),
-		func(k Key) bool { return k.Name == nearest })
+		func(k Key) bool { return k.Name == similar })
 }
 
 // completeAnonymous reconciles allowAnonymous with the login key.

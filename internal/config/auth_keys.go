@@ -51,9 +51,12 @@ func authKeys() []Key {
 				"If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName.",
 			mustAgreeAs(certificateField), comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Auth.Username },
-			"User name for signature authentication.", java, keepSpaces,
+			"User name that clients send, either with password or with a signature (secretKey).", java, keepSpaces,
 			differs("requires a client to authenticate before any other packet is processed; a session belongs to the user "+
 				"that created it")),
+		key(ServiceConf, "password", "", texts(), func(c *Config) *string { return &c.Auth.Password },
+			"Password of the user that username names, for a broker that needs no passwordFile. "+
+				"It is ignored without username, and if secretKey is set.", keepSpaces, secret),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
 			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
 		key(ServiceConf, "bindClientId", string(auth.BindOff), bindings(), func(c *Config) *string { return &c.Auth.BindClientID },
@@ -71,9 +74,10 @@ func authKeys() []Key {
 
 // methodLists parses a list of authentication methods and rejects duplicates.
 func methodLists() kind[[]string] {
-	known := oneOf(auth.LoginFile, auth.LoginUsers, auth.LoginToken, auth.LoginHTTP,
+	known := oneOf(auth.LoginFile, auth.LoginUsers, auth.LoginPassword, auth.LoginToken, auth.LoginHTTP,
 		auth.LoginSignature, auth.LoginCertificate, auth.LoginAnonymous)
-	k := list(", ", "a comma-separated list of file, users, jwt, http, signature, certificate or anonymous", func(s string) error {
+	const allowed = "a comma-separated list of file, users, password, jwt, http, signature, certificate or anonymous"
+	k := list(", ", allowed, func(s string) error {
 		_, err := known.parse(s)
 		return err
 	})

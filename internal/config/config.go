@@ -126,6 +126,7 @@ type Console struct {
 type Connections struct {
 	Max            int
 	ConnectTimeout time.Duration // time allowed for a client to send its complete CONNECT
+	WebSocketPing  time.Duration // Never means no pings
 	MaxPacket      int           // largest packet that a client may send, in bytes
 	// sending of PUBLISH packets pauses when a connection has more than this many bytes queued
 	HighWater int
@@ -184,7 +185,8 @@ type Auth struct {
 	Methods        []string // method names from package auth, in the order in which they are tried
 	PasswordFile   string
 	CertUser       string // field of a client certificate that is used as the user name
-	Username       string // user name for signature authentication
+	Username       string // user name for the methods password and signature
+	Password       string // empty unless it is in use, with Username and without SecretKey
 	SecretKey      string // key for signature authentication
 	BindClientID   string // an auth.Binding
 	AllowAnonymous bool

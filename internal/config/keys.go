@@ -91,6 +91,10 @@ func connectionKeys() []Key {
 		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
 			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
+		key(ConnectConf, "webSocketPing", "45s", durations(time.Second, time.Hour, true),
+			func(c *Config) *time.Duration { return &c.Connections.WebSocketPing },
+			"How long the broker may be silent on a WebSocket before it sends a ping frame, so that a proxy keeps the connection open. "+
+				"Clients that connect directly from the Internet get none. See docs/guides/listeners.md."),
 		key(ConnectConf, "maxPacketSizeInByte", "", sizeInts(1024, 1<<28-1),
 			func(c *Config) *int { return &c.Connections.MaxPacket },
 			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+

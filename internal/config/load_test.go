@@ -53,7 +53,8 @@ func TestDefaults(t *testing.T) {
 		Metrics: Metrics{Enabled: true, Address: here, Port: 9090},
 		Console: Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
 		Connections: Connections{
-			Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 4032 << 10, HighWater: 262_144, LowWater: 16_384,
+			Max: 100_000, ConnectTimeout: 10 * time.Second, WebSocketPing: 45 * time.Second,
+			MaxPacket: 4032 << 10, HighWater: 262_144, LowWater: 16_384,
 		},
 		Shutdown: Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{

@@ -43,7 +43,7 @@ func (c *Config) ConnectionQuotas() (address, user int) {
 	}
 	switch {
 	case user != autoQuota:
-	case c.Auth.Username != "": // with signature authentication, the whole fleet shares one user
+	case c.Auth.Username != "": // the whole fleet may share this user
 		user = 0
 	default:
 		user = auto

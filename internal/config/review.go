@@ -97,7 +97,9 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 		}
 		all = append(all, e)
 	}
-	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
+	hasUsers := slices.ContainsFunc(logins, func(m string) bool {
+		return m != auth.LoginAnonymous && m != auth.LoginSignature && m != auth.LoginPassword
+	})
 	isUnbound := func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }
 	unbound := namesOf(listeners, isUnbound)
 	if !hasUsers || unbound == nil {

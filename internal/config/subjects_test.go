@@ -26,7 +26,7 @@ var subjects = []subject{
 	},
 	{
 		"Authentication", "See [Authentication and TLS](../guides/security.md).",
-		"passwordFile allowAnonymous login certificateUser jwt* username secretKey bindClientId requiredClientIdPrefix",
+		"passwordFile allowAnonymous login certificateUser jwt* username password secretKey bindClientId requiredClientIdPrefix",
 	},
 	{"Permissions", "See [Permissions](../guides/permissions.md).", "aclFile denied* showPublishersTo"},
 	{"HTTP hooks", "See [HTTP hooks](../guides/hooks.md).", "http*"},
@@ -44,7 +44,7 @@ var subjects = []subject{
 	},
 	{
 		"Limits", "See [Rate and connection limits](../guides/security.md#rate-and-connection-limits).",
-		"maxPacketSizeInByte maxPayloadSize maxConn* maxPendingConnects connectTimeout maxSessions maxSubscriptions " +
+		"maxPacketSizeInByte maxPayloadSize maxConn* maxPendingConnects connectTimeout webSocketPing maxSessions maxSubscriptions " +
 			"maxPublish* maxFailedLogins flapping*",
 	},
 	{

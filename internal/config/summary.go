@@ -102,6 +102,8 @@ func (l *loader) describeMethods(one *Listener) (all []string) {
 			all = append(all, "password in "+one.PasswordFile+users)
 		case auth.LoginUsers:
 			all = append(all, "stored users")
+		case auth.LoginPassword:
+			all = append(all, "password, as user "+c.Auth.Username)
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:

@@ -39,6 +39,10 @@ func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentia
 			"or client certificates"})
 	}
 	_, addr := dialAddress(l)
+	// Unlike a signature, the configured password is subject to bindClientId.
+	if login.User == "" && slices.Contains(l.Methods, auth.LoginPassword) {
+		login = endpoint.ConfiguredCredentials(n.cfg, "")
+	}
 	if binding := auth.Binding(l.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
 		return n.examineThroughAPI(ctx, Finding{Text: fmt.Sprintf(
 			"no test message was sent to %s: with bindClientId=%s, connecting would disconnect the user's own client", addr, binding)})
@@ -207,9 +211,9 @@ func dialListener(ctx context.Context, l *config.Listener) (*wire.Conn, error) {
 func (n *localNode) connect(ctx context.Context, c *wire.Conn, l *config.Listener, login endpoint.Credentials) (id string, err error) {
 	id = n.cfg.Sessions.ClientIDPrefix + "doctor-" + rand.Text()
 	if login.User == "" {
-		login = endpoint.SignatureCredentials(n.cfg, id)
+		login = endpoint.ConfiguredCredentials(n.cfg, id)
 	}
-	if auth.Binding(l.BindClientID).Enabled() && (login.User == "" || login.User != n.cfg.Auth.Username) {
+	if auth.Binding(l.BindClientID).Enabled() && (n.cfg.Auth.SecretKey == "" || login.User != n.cfg.Auth.Username) {
 		id = "" // the broker assigns a client ID that belongs to the user
 	}
 	p := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte(id), ReceiveMaximum: 10, RequestProblem: true}

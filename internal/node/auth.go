@@ -90,6 +90,8 @@ func (l *authenticators) buildChain(
 		case auth.LoginSignature:
 			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
 			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, SkipOtherUsers: others}
+		case auth.LoginPassword:
+			one = &auth.SingleUser{Username: c.Auth.Username, Password: c.Auth.Password}
 		case auth.LoginAnonymous:
 			one = &auth.Anonymous{
 				LoopbackOnly: listener.LoopbackOnly, OnlyWithoutCredentials: len(names) > 1, TrustUsername: listener.TrustUsername,

@@ -304,6 +304,7 @@ func (n *Node) serverOptions() server.Options {
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
 		ConnectTimeout: c.Connections.ConnectTimeout,
+		WebSocketPing:  config.NegativeIfNever(c.Connections.WebSocketPing),
 		ExplainWait:    func(e *mqtt.Error) *mqtt.Error { return n.sessions.ExplainWait(e) },
 		HighWater:      c.Connections.HighWater,
 		LowWater:       c.Connections.LowWater,

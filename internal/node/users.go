@@ -24,7 +24,7 @@ func (n *Node) usersMethod() *auth.Users { return auth.NewUsers(n.users, signatu
 
 // signatureUser returns the name that a whole fleet shares, which a stored user must not take over.
 func signatureUser(c *config.Config) string {
-	if slices.Contains(c.AllMethods(), auth.LoginSignature) {
+	if slices.Contains(c.AllMethods(), auth.LoginSignature) || slices.Contains(c.AllMethods(), auth.LoginPassword) {
 		return c.Auth.Username
 	}
 	return ""

@@ -197,6 +197,10 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 // side, as nc -N does, so it still gets the responses to its packets.
 func (c *conn) endInput() {
 	reason := readReason(io.EOF)
+	// This is also how a proxy ends an idle WebSocket, so the client must not get the blame.
+	if _, ok := c.stream.(*wsStream); ok {
+		reason = noCloseFrame
+	}
 	c.mu.Lock()
 	c.reason = cmp.Or(c.reason, reason)
 	c.mu.Unlock()

@@ -10,11 +10,14 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gobwas/ws"
 )
 
 var errTextFrame = errors.New("received a WebSocket frame that is not binary")
+
+const noCloseFrame = "closed without a WebSocket close frame, by a proxy or the client"
 
 // closeFrameError means that the client has sent a close frame with this status code.
 type closeFrameError ws.StatusCode
@@ -30,6 +33,9 @@ type wsStream struct {
 	c      *conn
 	inner  io.ReadWriter  // the socket, or the TLS connection on top of it
 	client netip.AddrPort // from X-Forwarded-For, or else the socket's peer address
+
+	pings   bool // see conn.wantsPings
+	pingDue atomic.Bool
 
 	// Only the reader uses these fields.
 	early      []byte // input that arrived together with the HTTP request
@@ -138,6 +144,11 @@ func (w *wsStream) checkFrame() error {
 	state := ws.StateServerSide
 	if w.fragmented {
 		state = state.Set(ws.StateFragmented)
+	}
+	// Paho for Python, and older versions of Paho for C, do not mask their answer to our pings.
+	// Masking protects proxies from a payload that a web page has chosen, and this frame has none.
+	if w.frame.OpCode == ws.OpPong && w.frame.Length == 0 {
+		w.frame.Masked = true
 	}
 	err := ws.CheckHeader(w.frame, state)
 	if w.frame.Length < 0 {

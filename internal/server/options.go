@@ -46,6 +46,9 @@ type Options struct {
 	Linger time.Duration
 	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
 	FlushTimeout time.Duration
+	// WebSocketPing is how long the server may be silent on a WebSocket that may have come through
+	// a proxy, before it sends a ping frame [no pings].
+	WebSocketPing time.Duration
 
 	// HighWater is the number of queued bytes above which Conn.Full returns true [256 KiB], and
 	// LowWater is the number at which Client.Drained is called [64 KiB]. Some packets, such as

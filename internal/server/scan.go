@@ -26,7 +26,7 @@ func (s *Server) ticks(d time.Duration) uint32 {
 func since(now, then uint32) int32 { return int32(now - then) }
 
 // limits holds the timeouts of Options, converted to ticks.
-type limits struct{ connect, packet, write, close, quiet int32 }
+type limits struct{ connect, packet, write, close, quiet, ping int32 }
 
 // scanBatch is the number of connections that the scanner copies each time it takes the lock.
 const scanBatch = 512
@@ -91,8 +91,12 @@ func (c *conn) checkDeadlines(now uint32) {
 		}, true)
 		return
 	}
+	if !c.opened.Load() || c.stop.Load() {
+		return
+	}
+	c.pingIfIdle(now)
 	active := c.lastPacketAt.Load()
-	if active == 0 || !c.opened.Load() || c.stop.Load() {
+	if active == 0 {
 		return
 	}
 	idle := since(now, active)

@@ -81,6 +81,7 @@ func New(o Options) (*Server, error) {
 		write:   int32(s.ticks(s.opts.WriteTimeout)),
 		quiet:   int32(s.ticks(s.opts.quiet)),
 		close:   int32(s.ticks(s.opts.CloseTimeout)),
+		ping:    int32(s.ticks(s.opts.WebSocketPing)),
 	}
 	s.quic = quic.Budget{
 		MaxConns: int64(s.opts.MaxQUIC), MaxHandshakes: int64(s.opts.MaxHandshakes+1) / 2, MaxWindows: s.opts.MaxPartial / 2,

@@ -71,7 +71,7 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 		return
 	}
 	early, _ := buffered.Peek(buffered.Reader.Buffered())
-	c.stream = &wsStream{c: c, inner: nc, client: client, early: bytes.Clone(early)}
+	c.stream = &wsStream{c: c, inner: nc, client: client, pings: c.wantsPings(r.Header), early: bytes.Clone(early)}
 	if !l.s.startConn(c) {
 		_ = nc.Close()
 	}

@@ -232,6 +232,9 @@ func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
 
 // writeStream writes up to limit bytes of bufs.
 func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
+	if err := c.writeDuePing(); err != nil {
+		return 0, err
+	}
 	for _, b := range bufs {
 		n, err := c.stream.Write(b[:min(len(b), limit-written)])
 		written += n

@@ -159,6 +159,11 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	if len(pg.Records) > 0 {
 		b.out.progress.noteReadLocked()
 	}
+	for i := range pg.Records {
+		if rec := &pg.Records[i]; rec.Spelling != store.Exact {
+			*rec = *b.out.spellingLocked(rec, "")
+		}
+	}
 	var p *cursor.Cursor
 	for i := range pg.Records {
 		if b.hasEnded() {

@@ -56,6 +56,11 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 	if out.hasEnded() {
 		return
 	}
+	if rec.Spelling != store.Exact {
+		if other := out.spellingLocked(rec, ""); other != rec {
+			rec, subs = other, out.subs.indexLocked(out.id).match(nil, other.Topic)
+		}
+	}
 	d, result := out.merge(rec, subs)
 	// while the session is being resumed, the router may know only some of its subscriptions
 	if result == selected && d.qos == 0 && rec.QoS > 0 && len(out.subs.all) > 1 {
@@ -86,6 +91,10 @@ func (out *sender) denyLiveLocked(rec *store.Record, qos byte) {
 		p.MoveTo(rec.Offset + 1)
 	}
 	out.drop(rec, drop.Denied)
+}
+
+func (out *sender) spellingLocked(rec *store.Record, group string) *store.Record {
+	return out.subs.spellingLocked(rec, out.id, group, out.origin)
 }
 
 // merge applies the rule to rec and the subscriptions that match it.

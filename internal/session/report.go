@@ -62,10 +62,20 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	l.env.log.Log(severity(e), msg, append(args, e.LogFields...)...)
+	args = append(args, e.LogFields...)
+	// packaging/fail2ban/rocketmqtt.conf matches failed logins by the fields up to the address.
+	if msg == msgRefused && isFailedLogin(e) {
+		l.env.log.LogByAddress(severity(e), l.peer.Addr.Addr(), msg, args...)
+	} else {
+		l.env.log.Log(severity(e), msg, args...)
+	}
 	if notify := l.env.opts.Report; notify != nil {
 		notify(&Report{What: reportKind(msg), Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
 	}
+}
+
+func isFailedLogin(e *mqtt.Error) bool {
+	return e.Code == mqtt.BadUserNameOrPassword || e.Code == mqtt.NotAuthorized
 }
 
 // drop records that the client does not get a message that matched it.

@@ -190,6 +190,7 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 		r.out.mu.Unlock()
 		return r.out.readFailed(e.At, err)
 	}
+	rec = *r.out.spellingLocked(&rec, e.Group)
 	read, why := r.out.checkAssignedLocked(&rec, e.Group)
 	if read == readPending || !r.out.holdPayloadLocked(&rec, false) {
 		r.out.awaitRoomLocked()

@@ -104,7 +104,7 @@ func (m *Manager) standingIfConnected(client string, rec *store.Record) (_ Stand
 	default:
 		next = p.Next
 	}
-	d, result := c.out.mergeMatchingLocked(rec)
+	d, result := c.out.mergeMatchingLocked(c.out.spellingLocked(rec, ""))
 	if rec.Offset < next || result != selected || !waitsInLog(rec.Position, d.qos, c.out.qos2.resumedLocked()) {
 		return NotDue, true
 	}

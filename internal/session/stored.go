@@ -128,12 +128,19 @@ func (p *Stored) Query() *store.Query {
 	return &store.Query{Filters: p.subs.index.filters(), Match: p.subs.index.matches}
 }
 
+// Spelling returns the spelling of rec that the session gets; see store.Spelling. group is the
+// shared subscription that the message comes through, if any.
+func (p *Stored) Spelling(rec *store.Record, group string) *store.Record {
+	return p.subs.spellingLocked(rec, p.Client, group, p.origin)
+}
+
 // Unsent returns the QoS and the RETAIN flag with which the session gets rec. ok reports whether
 // catch-up would deliver it, provided that it has not expired. Shared subscriptions are ignored,
 // because their messages belong to the group.
 func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
 	var room [4]*router.Subscription
 	var d delivery
+	rec = p.Spelling(rec, "")
 	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.subs.ended, p.origin, nil)
 	return d.qos, d.retain, result == selected && !p.inflight[rec.Position] && waitsInLog(rec.Position, d.qos, p.sent2)
 }

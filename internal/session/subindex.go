@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // subIndex finds the non-shared subscriptions of one session that match a topic. It is immutable,
@@ -13,6 +14,8 @@ type subIndex struct {
 	p2p    *router.Subscription              // nil if the client has no p2p subscription
 	shared []*router.Subscription            // the match method ignores these
 	client string                            // the client ID
+
+	hasSlash bool // one of the filters in few ends in a slash; see store.Spelling
 }
 
 func newSubIndex(client string, subs []*subscription) *subIndex {
@@ -24,6 +27,7 @@ func newSubIndex(client string, subs []*subscription) *subIndex {
 			x.p2p = &s.Subscription
 		case s.share == "":
 			x.few = append(x.few, &s.Subscription)
+			x.hasSlash = x.hasSlash || store.EndsInSlash(s.Filter)
 		default:
 			x.shared = append(x.shared, &s.Subscription)
 		}

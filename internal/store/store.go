@@ -139,6 +139,7 @@ type Record struct {
 	QoS      byte
 	Retain   bool
 	Will     bool // see Message.IsClientWill; only for operators, because MQTT has no such flag
+	Spelling Spelling
 	Origin   uint64
 	Expires  int64 // Unix milliseconds, or 0 if the message never expires
 	Forward  []byte

@@ -48,7 +48,7 @@ type Node struct {
 	TLS *tls.Config
 	// Balancers are the addresses from which the listener expects a PROXY header.
 	Balancers []netip.Prefix
-	// Credentials returns the signature credentials for a client ID, or empty strings.
+	// Credentials returns the configured credentials for a client ID, or empty strings.
 	Credentials func(clientID string) (user, password string)
 }
 

@@ -10,6 +10,7 @@ import (
 const (
 	LoginFile        = "file"
 	LoginUsers       = "users"
+	LoginPassword    = "password"
 	LoginToken       = "jwt"
 	LoginHTTP        = "http"
 	LoginSignature   = "signature"
@@ -122,6 +123,8 @@ func (c *Chain) MayAdmit(principal string) (admits, withRules bool) {
 			admits = admits || m.Has(principal)
 		case *Signature:
 			admits = admits || principal == m.Username
+		case *SingleUser:
+			admits = admits || principal == m.Username
 		case loginFunction:
 			admits = true
 		case *Certificate:
@@ -179,7 +182,7 @@ func (s *Stats) count(login string, r Result) {
 
 func (s *Stats) of(login string) *atomic.Int64 {
 	switch login {
-	case LoginFile:
+	case LoginFile, LoginPassword:
 		return &s.File
 	case LoginUsers:
 		return &s.Users

@@ -22,7 +22,7 @@ type Signature struct {
 // SignatureHint tells an operator which credentials clients must send. It applies to clients that
 // were refused with BadCredentials.
 const SignatureHint = "the user name must match the username setting, and the password must be Base64(HMAC-SHA1(secretKey, " +
-	"client ID)), not secretKey"
+	"client ID)), not secretKey; for a plain password, set password instead of secretKey"
 
 // Authenticate implements Authenticator. Rejecting a wrong user name takes as long as rejecting a
 // wrong password, and timing does not reveal how much of either was correct.

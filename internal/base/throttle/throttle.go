@@ -7,6 +7,7 @@
 // number of suppressed lines in the field "similar". A client that has not been logged for this
 // cause recently gets a line regardless, for up to 100 clients in 10 minutes. Clients are
 // identified by the "client" field, or else by the host in the "address" field.
+// LogByAddress also gives each address a burst of its own.
 //
 // Debug lines are only useful in context, so 100 of them are allowed per period. Values that a
 // client can choose, such as topics, are truncated to 256 bytes. As a result, a cause logs at most
@@ -28,7 +29,7 @@ const (
 	debugLines = 100 // debug lines that one cause may log per period
 	// distinct clients per cause that may bypass the rate limit within subjectWindow
 	maxSubjects   = 100
-	subjectWindow = 10 * time.Minute // how long logged clients are remembered
+	subjectWindow = 10 * time.Minute // how long logged clients and addresses are remembered
 	// Once this many causes are tracked, new reasons are grouped by their message only.
 	maxCauses   = 1000
 	maxValueLen = 256 // maximum length of a value in bytes
@@ -53,9 +54,16 @@ type cause struct {
 	// next is when the next line would be allowed at a steady rate. It is ahead of the current time
 	// by the part of the burst that has been used.
 	next        time.Time
-	suppressed  int             // lines suppressed since the last logged line
+	suppressed  lineCounts      // lines suppressed since the last logged line
 	subjects    map[string]bool // clients that have been logged since windowStart
+	addresses   addressBursts   // lines that each address has logged since windowStart
 	windowStart time.Time
+}
+
+// lineCounts counts suppressed lines.
+type lineCounts struct {
+	all       int
+	untracked int // lines of addresses for which addressBursts had no room
 }
 
 // New returns a Logger that writes to the given slog.Logger. The now function is its clock.
@@ -78,20 +86,29 @@ func (l *Logger) Error(msg string, args ...any) { l.Log(slog.LevelError, msg, ar
 // Log logs msg with the slog key-value pairs in args, unless the cause has exceeded its rate limit.
 // msg must be a constant.
 func (l *Logger) Log(level slog.Level, msg string, args ...any) {
+	l.LogByAddress(level, netip.Addr{}, msg, args...)
+}
+
+// LogByAddress is like Log, but also allows a burst for each address, however much the others log.
+// It is for the lines that programs such as fail2ban count. See addressBursts for the limits.
+func (l *Logger) LogByAddress(level slog.Level, from netip.Addr, msg string, args ...any) {
 	if !l.log.Enabled(context.Background(), level) {
 		return
 	}
 	reason, subject := findReasonAndSubject(args)
-	suppressed, ok := l.allow(level, causeKey{msg, reason}, subject)
+	suppressed, ok := l.allow(level, causeKey{msg, reason}, subject, from)
 	if !ok {
 		return
 	}
-	short := make([]any, 0, len(args)+2)
+	short := make([]any, 0, len(args)+4)
 	for _, a := range args {
 		short = append(short, truncate(a))
 	}
-	if suppressed > 0 {
-		short = append(short, "similar", suppressed)
+	if suppressed.all > 0 {
+		short = append(short, "similar", suppressed.all)
+	}
+	if suppressed.untracked > 0 {
+		short = append(short, "untracked", suppressed.untracked)
 	}
 	l.log.Log(context.Background(), level, msg, short...)
 }
@@ -145,17 +162,24 @@ func (h handler) WithGroup(string) slog.Handler { return h }
 
 // allow reports whether a line with this cause may be logged, and how many lines were suppressed
 // before it.
-func (l *Logger) allow(level slog.Level, a causeKey, subject string) (suppressed int, ok bool) {
+func (l *Logger) allow(level slog.Level, a causeKey, subject string, from netip.Addr) (suppressed lineCounts, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.cause(a)
 	now := l.now()
-	if !c.takeToken(now, level, l.period) && (level < slog.LevelInfo || !c.isNewSubject(now, subject)) {
-		c.suppressed++
-		return 0, false
+	if now.Sub(c.windowStart) >= subjectWindow || now.Before(c.windowStart) {
+		c.subjects, c.addresses, c.windowStart = nil, addressBursts{}, now
 	}
-	c.rememberSubject(now, subject)
-	suppressed, c.suppressed = c.suppressed, 0
+	inBurst, noRoom := c.addresses.take(from)
+	if !c.takeToken(now, level, l.period) && !inBurst && (level < slog.LevelInfo || !c.isNewSubject(subject)) {
+		c.suppressed.all++
+		if noRoom {
+			c.suppressed.untracked++
+		}
+		return lineCounts{}, false
+	}
+	c.rememberSubject(subject)
+	suppressed, c.suppressed = c.suppressed, lineCounts{}
 	return suppressed, true
 }
 
@@ -192,15 +216,12 @@ func (c *cause) takeToken(now time.Time, level slog.Level, period time.Duration)
 
 // isNewSubject reports whether subject has not been logged recently, and there is room to remember
 // it.
-func (c *cause) isNewSubject(now time.Time, subject string) bool {
-	if now.Sub(c.windowStart) >= subjectWindow || now.Before(c.windowStart) {
-		c.subjects, c.windowStart = nil, now
-	}
+func (c *cause) isNewSubject(subject string) bool {
 	return subject != "" && !c.subjects[subject] && len(c.subjects) < maxSubjects
 }
 
-func (c *cause) rememberSubject(now time.Time, subject string) {
-	if !c.isNewSubject(now, subject) {
+func (c *cause) rememberSubject(subject string) {
+	if !c.isNewSubject(subject) {
 		return
 	}
 	if c.subjects == nil {

@@ -98,11 +98,11 @@ func PinCertificate(l *config.Listener) (*tls.Config, error) {
 // Credentials holds the user name and password that a client connects with.
 type Credentials struct{ User, Password string }
 
-// SignatureCredentials returns the credentials with which the given client ID passes signature
-// authentication. They are empty if cfg does not use that method.
-func SignatureCredentials(cfg *config.Config, client string) Credentials {
-	if cfg.Auth.Username == "" {
-		return Credentials{}
+// ConfiguredCredentials returns the credentials with which the given client ID connects as the user
+// in the key username. They are empty if that key is not set.
+func ConfiguredCredentials(cfg *config.Config, client string) Credentials {
+	if cfg.Auth.SecretKey == "" {
+		return Credentials{User: cfg.Auth.Username, Password: cfg.Auth.Password}
 	}
 	return Credentials{User: cfg.Auth.Username, Password: auth.Password(cfg.Auth.SecretKey, client)}
 }

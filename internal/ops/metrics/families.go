@@ -126,7 +126,8 @@ func connections() []family {
 			p(s.Logins.Certificate.Load(), "certificate")
 			p(s.Logins.Signature.Load(), "signature")
 			p(s.Logins.Anonymous.Load(), "anonymous")
-		}, "Number of successful authentications, by method (see the login setting). Failures are counted in connections_refused_total."),
+		}, "Number of successful authentications, by method (see the login setting), with password counted as file. "+
+			"Failures are counted in connections_refused_total."),
 		single(counter, "logins_unavailable_total", func(s *Sources) int64 { return s.Logins.Unavailable.Load() },
 			"Number of clients that were refused temporarily because the list of users or the server at httpLoginUrl or jwtKeysUrl "+
 				"was unavailable. The log has the cause."),

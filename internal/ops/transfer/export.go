@@ -107,7 +107,12 @@ func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
 	if e.clock.hasPassed(e.clock.toFile(rec.Expires)) && (p.QoS != 2 || p.PacketID == 0) {
 		return nil
 	}
-	return e.w.WritePending(p, rec.Position, func() (exportfile.Content, error) { return e.contentOf(rec) })
+	// The two spellings of a record (see store.Spelling) are different messages in the file.
+	key := rec.Position
+	if store.EndsInSlash(rec.Topic) {
+		key.Offset = -1 - key.Offset
+	}
+	return e.w.WritePending(p, key, func() (exportfile.Content, error) { return e.contentOf(rec) })
 }
 
 func (e *exporter) contentOf(rec *store.Record) (exportfile.Content, error) {

@@ -1,6 +1,9 @@
 package mqtt
 
-import "math"
+import (
+	"math"
+	"net/url"
+)
 
 // Decode decodes a CONNECT packet of any version and sets c.Version. The version argument is
 // ignored. Policy checks, such as the length, characters or absence of the client identifier, are
@@ -54,7 +57,23 @@ func (c *Connect) protocol(r *reader) {
 	case isMQTT || isOld:
 		c.Version = V311
 	}
-	r.fail(&Error{Code: UnsupportedProtocolVersion, Reason: "unsupported protocol name or level"}) // [MQTT-3.1.2-1] [MQTT-3.1.2-2]
+	r.fail(&Error{ // [MQTT-3.1.2-1] [MQTT-3.1.2-2]
+		Code: UnsupportedProtocolVersion, Reason: "unsupported protocol name or level",
+		LogFields: []any{"protocolName", showProtocolName(name), "protocolLevel", int(level)},
+	})
+}
+
+// maxShownName is short, because a name with a wrong length may extend into the credentials. In a
+// CONNECT for MQTT 3.1.1, 12 bytes end before the text of the user name and password.
+const maxShownName = 12
+
+// showProtocolName returns the start of a name as printable ASCII, with other bytes as %XX.
+func showProtocolName(name []byte) string {
+	shown := url.PathEscape(string(name[:min(len(name), maxShownName)]))
+	if len(name) > maxShownName {
+		shown += "..."
+	}
+	return shown
 }
 
 const bridgeBit = 0x80 // bridgeBit is set in the protocol level by bridges

@@ -6,7 +6,10 @@ import "sync/atomic"
 // single writer modifies it. This is safe because the writer fills a slot before it publishes the
 // new length, sets removed slots to nil, and replaces the whole array when it is full or mostly
 // empty.
-type list struct{ state atomic.Pointer[slots] }
+type list struct {
+	state       atomic.Pointer[slots]
+	endsInSlash bool // of the filter; see store.Spelling
+}
 
 type slots struct {
 	at   []atomic.Pointer[Subscription]

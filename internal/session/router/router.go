@@ -44,6 +44,7 @@ func (r *Router) Add(s *Subscription) {
 	r.trie.Update(s.Filter, func(l *list, found bool) (*list, bool) {
 		if !found {
 			l = newList()
+			l.endsInSlash = store.EndsInSlash(s.Filter)
 		}
 		l.add(s)
 		return l, true
@@ -82,8 +83,29 @@ func (r *Router) Deliver(batch []store.Record) {
 	if r.observer != nil {
 		r.observer.Observe(batch, &sc.hint)
 	}
-	// A run of records with the same recipients is delivered together.
 	unmatched, start := int64(0), 0
+	for i := range batch {
+		if batch[i].Spelling != store.Exact {
+			unmatched += r.deliverRuns(sc, batch[start:i]) + r.deliverBothSpellings(sc, batch[i:i+1])
+			start = i + 1
+		}
+	}
+	unmatched += r.deliverRuns(sc, batch[start:])
+	sc.release()
+	if last := batch[len(batch)-1].Position; last.Offset >= 0 {
+		if unmatched > 0 {
+			r.unmatched.Add(unmatched)
+		}
+		r.progress(last.Queue).Store(last.Offset + 1)
+	}
+}
+
+// deliverRuns delivers each run of records with the same recipients together.
+func (r *Router) deliverRuns(sc *scratch, batch []store.Record) (unmatched int64) {
+	if len(batch) == 0 {
+		return 0
+	}
+	start := 0
 	r.match(&sc.recipients, batch[0].Topic)
 	for i := 1; i < len(batch); i++ {
 		if i-start < maxRun && batch[i].Topic == batch[i-1].Topic {
@@ -95,14 +117,7 @@ func (r *Router) Deliver(batch []store.Record) {
 			start, sc.recipients, sc.next = i, sc.next, sc.recipients
 		}
 	}
-	unmatched += sc.deliver(batch[start:])
-	sc.release()
-	if last := batch[len(batch)-1].Position; last.Offset >= 0 {
-		if unmatched > 0 {
-			r.unmatched.Add(unmatched)
-		}
-		r.progress(last.Queue).Store(last.Offset + 1)
-	}
+	return unmatched + sc.deliver(batch[start:])
 }
 
 // Unmatched returns the number of stored messages that matched no subscription of a connected

@@ -69,12 +69,8 @@ func (sc *scratch) deliverMany(recs []store.Record) {
 		sc.gather()
 		for i, t := range sc.order {
 			deliverTo(t, recs, sc.group[i])
-			clear(sc.group[i])
-			sc.group[i] = sc.group[i][:0]
 		}
-		clear(sc.seen)
-		clear(sc.order)
-		sc.order = sc.order[:0]
+		sc.clearGroups()
 	}
 	clear(sc.many)
 	sc.many = sc.many[:0]
@@ -93,6 +89,17 @@ func (sc *scratch) gather() {
 		}
 		sc.group[i] = append(sc.group[i], s)
 	}
+}
+
+// clearGroups undoes gather.
+func (sc *scratch) clearGroups() {
+	for i := range sc.order {
+		clear(sc.group[i])
+		sc.group[i] = sc.group[i][:0]
+	}
+	clear(sc.seen)
+	clear(sc.order)
+	sc.order = sc.order[:0]
 }
 
 // release drops the references to subscriptions and returns sc to the pool, unless it has grown

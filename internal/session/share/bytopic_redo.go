@@ -127,7 +127,7 @@ func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Po
 // fetch reads a message. rec is nil if it has been deleted. If ok is false, its queue has been
 // marked as unavailable.
 func (d *byTopic) fetch(at store.Position) (rec *store.Record, ok bool) {
-	found, err := d.g.opts.Store.Get(at)
+	found, err := d.g.get(at)
 	switch {
 	case err == nil:
 		return &found, true

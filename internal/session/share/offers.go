@@ -158,7 +158,7 @@ func (g *Group) answerOffers() {
 		}
 		o := g.exchange.inbox[i]
 		g.mu.Unlock()
-		rec, err := g.opts.Store.Get(o.At)
+		rec, err := g.get(o.At)
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			if !g.noteReadFailure(o.At, err) {
 				return

@@ -132,7 +132,7 @@ func (d *roundRobin) dispatchReturned() bool {
 		}
 		at := d.g.returned[i]
 		d.g.mu.Unlock()
-		rec, err := d.g.opts.Store.Get(at)
+		rec, err := d.g.get(at)
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			if !d.g.noteReadFailure(at, err) {
 				return false

@@ -86,7 +86,13 @@ func (x *Index) lockPlan(query *store.Query) (*plan, *sync.Mutex) {
 	p := &plan{
 		found: map[store.Queue]found{}, mustScan: map[store.Queue]bool{}, heads: map[headsKey][]listHead{}, matches: map[matchKey]bool{},
 	}
+	filters := slices.Clip(query.Filters)
 	for _, filter := range query.Filters {
+		if x.opts.HasSpellings && store.EndsInSlash(filter) {
+			filters = append(filters, filter[:len(filter)-1])
+		}
+	}
+	for _, filter := range filters {
 		var clauses []clause
 		for _, t := range x.hasher.filterTerms(filter) {
 			clauses = append(clauses, clause{term: t})

@@ -30,6 +30,9 @@ type Options struct {
 	// MemtableBytes is the approximate memory limit of a memtable, of which there are two. 0 means
 	// the maximum, 10 MiB.
 	MemtableBytes int64
+	// HasSpellings makes a filter that ends in a slash also find the topics without that slash. See
+	// store.Spelling.
+	HasSpellings bool
 
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
 	// call Expire if that part has expired. Calls for the same queue never overlap.

@@ -13,6 +13,7 @@ EXPORTERPORT: {acceptsOff: true}
 CONSOLEPORT: {acceptsOff: true}
 CONSOLEPASSWORD: {secret: always, variable: ROCKETMQTT_CONSOLE_PASSWORD}
 JWTKEYSURL: {secret: query, variable: ROCKETMQTT_JWT_KEYS_URL}
+PASSWORD: {secret: always, variable: ROCKETMQTT_PASSWORD}
 SECRETKEY: {secret: always, variable: ROCKETMQTT_SECRET_KEY}
 BINDCLIENTID: {acceptsOff: true}
 HTTPLOGINURL: {secret: query, variable: ROCKETMQTT_HTTP_LOGIN_URL}

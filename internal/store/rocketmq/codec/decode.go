@@ -105,7 +105,7 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	}
 	s := Decoded{Key: f.key, FromNode: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
 	s.Record = store.Record{
-		Topic: name, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
+		Topic: name, Spelling: f.spelling, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
 		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties), Publisher: d.readPublisher(&f),
 	}
 	s.Record.Will = s.Record.Publisher.Client != "" && isWillKey(f.key, s.Record.Origin)
@@ -134,6 +134,8 @@ type fields struct {
 	correlation, correlation64, user                     []byte
 	client, client64, userName, userName64               []byte
 	secondTopic, realTopic, apsaraQoS                    []byte
+
+	spelling store.Spelling // set by namedTopic
 }
 
 // readAll fills f from encoded properties. If a name appears twice, the last value wins, as in
@@ -283,7 +285,11 @@ func (d *Decoder) namedTopic(f *fields) []byte {
 		}
 	}
 	if f.topic == nil {
-		return topicFromLMQs(f.dispatch, d.copyValue)
+		name, spelling := topicFromLMQs(f.dispatch, d.copyValue)
+		if validTopic(name) {
+			f.spelling = spelling
+		}
+		return name
 	}
 	return f.topic
 }

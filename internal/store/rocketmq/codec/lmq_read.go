@@ -3,6 +3,8 @@ package codec
 import (
 	"bytes"
 	"errors"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // errRetry means that a Java proxy stored the message as a redelivery for one of its own clients.
@@ -14,10 +16,9 @@ var errRetry = errors.New("the message is a Java proxy's redelivery to one of it
 // (LmqQueueStoreManager.toLmqMessage). The keep callback must return a writable copy of its
 // argument.
 //
-// The Java proxy treats t1/r1 and t1/r1/ as the same topic, and its LMQ names end in a slash. In
-// rocketmqtt they are different topics, and clients subscribe to t1/r1, so the trailing slash is
-// removed. It is kept only for private LMQs (/p2p/client/).
-func topicFromLMQs(names []byte, keep func([]byte) []byte) []byte {
+// The name of an LMQ ends in a slash, and stands for both t1/r1 and t1/r1/. The result is then
+// t1/r1 with store.AlsoWithSlash. The slash is kept only for private LMQs (/p2p/client/).
+func topicFromLMQs(names []byte, keep func([]byte) []byte) ([]byte, store.Spelling) {
 	var last []byte
 	eachLMQ(names, func(name []byte) {
 		if queue := bytes.TrimPrefix(name, []byte(LMQPrefix)); len(queue) > 0 && !bytes.ContainsAny(queue, "+#") {
@@ -25,7 +26,7 @@ func topicFromLMQs(names []byte, keep func([]byte) []byte) []byte {
 		}
 	})
 	if last == nil {
-		return nil
+		return nil, store.Exact
 	}
 	name := keep(last)
 	for i, c := range name {
@@ -34,9 +35,9 @@ func topicFromLMQs(names []byte, keep func([]byte) []byte) []byte {
 		}
 	}
 	if end := len(name) - 1; end > 0 && name[end] == '/' && !bytes.HasPrefix(name, []byte("/p2p/")) {
-		name = name[:end]
+		return name[:end], store.AlsoWithSlash
 	}
-	return name
+	return name, store.Exact
 }
 
 // isRetry reports whether all LMQs of a message are retry LMQs. A Java proxy writes to a client's

@@ -34,6 +34,7 @@ func (s *Source) OpenIndex(dir string) {
 	x, err := index.Open(index.Options{
 		FS: vfs.Default, Dir: dir, Logger: s.cluster.Log, Stats: &s.stats.Index,
 		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, MemtableBytes: s.opts.IndexMemoryBytes, Fill: s.fill,
+		HasSpellings: true,
 	})
 	if err != nil {
 		s.opts.Logger.Error("failed to open the topic index; continuing without it", "err", err,

@@ -174,8 +174,8 @@ func (r *reading) countSkipped(from, to int64) {
 // not reach back that far.
 func (r *reading) readRecent(part index.Range) (next int64, ok bool) {
 	return r.recent.each(part, func(rec *store.Record) (more bool) {
-		if r.query.Match(rec.Topic) {
-			r.take(rec)
+		if wanted := r.query.Select(rec); wanted != nil {
+			r.take(wanted)
 		}
 		return r.left > 0
 	})
@@ -245,7 +245,8 @@ func (r *reading) takeIfWanted(m *logical.Message, logicalOffset int64, exact bo
 	if !m.FromNode {
 		r.q.NoteOtherWriters()
 	}
-	if !r.query.Match(m.Record.Topic) {
+	wanted := r.query.Select(&m.Record)
+	if wanted == nil {
 		return nil
 	}
 	if !exact {
@@ -253,7 +254,7 @@ func (r *reading) takeIfWanted(m *logical.Message, logicalOffset int64, exact bo
 			return err
 		}
 	}
-	rec := m.Record
+	rec := *wanted
 	rec.Position = store.Position{Queue: r.q.Key, Offset: logicalOffset}
 	rec.Order = store.Order{Log: r.q.Broker.LogID, LogOffset: m.PhysicalOffset, Time: m.StoredAt}
 	r.take(&rec)

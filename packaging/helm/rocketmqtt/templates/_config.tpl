@@ -128,10 +128,13 @@ httpGet: {path: /healthz, port: metrics}
   {{- fail "the pod's probes need the metrics port; set config.exporterPort to a port number, and remove config.enablePrometheus" }}
 {{- end }}
 {{- if not $unseen }}
-  {{- if ne (empty $set.USERNAME) (empty $set.SECRETKEY) }}
+  {{- if and $set.SECRETKEY (not $set.USERNAME) }}
     {{- fail "signature authentication needs both config.username and secrets.ROCKETMQTT_SECRET_KEY" }}
   {{- end }}
-  {{- $method := or .Values.passwordSecret $set.PASSWORDFILE $set.SECRETKEY $set.LOGIN $set.HTTPLOGINURL $set.CERTIFICATEUSER }}
+  {{- if and $set.USERNAME (not (or $set.SECRETKEY $set.PASSWORD)) }}
+    {{- fail "config.username needs secrets.ROCKETMQTT_PASSWORD, or secrets.ROCKETMQTT_SECRET_KEY for signatures" }}
+  {{- end }}
+  {{- $method := or .Values.passwordSecret $set.PASSWORDFILE $set.USERNAME $set.LOGIN $set.HTTPLOGINURL $set.CERTIFICATEUSER }}
   {{- $method = or $method $set.JWTSECRETFILE $set.JWTKEYFILE $set.JWTKEYSURL (include "rocketmqtt.isTrue" $set.ALLOWANONYMOUS) }}
   {{- /* The broker itself checks listeners that have their own address or authentication. */}}
   {{- range $key, $_ := $set }}
@@ -139,7 +142,7 @@ httpGet: {path: /healthz, port: metrics}
   {{- end }}
   {{- if not $method }}
     {{- fail (print "no authentication is configured, so the broker would not start; set passwordSecret, or config.login=users, "
-      "or config.username and secrets.ROCKETMQTT_SECRET_KEY, or admit everyone with config.allowAnonymous=true") }}
+      "or config.username and secrets.ROCKETMQTT_PASSWORD, or admit everyone with config.allowAnonymous=true") }}
   {{- end }}
 {{- end }}
 {{- end }}
