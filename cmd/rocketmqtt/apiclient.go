@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -126,6 +127,7 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	err = ctl.Run(ctx, c.command, &ctl.Env{
 		API: a, JSON: c.JSON, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Interactive: onTerminal(os.Stdin),
 		Terminal: onTerminal(stdout), ReadPassword: func() (string, error) { return readPassword(os.Stdin, stderr) },
+		OpenTerminal: terminalOpener(stderr),
 	})
 	var status ctl.ExitStatus
 	switch {
@@ -140,6 +142,18 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	printError(stderr, err)
 	return exitFailed
+}
+
+// terminalOpener returns the value for ctl.Env.OpenTerminal.
+func terminalOpener(stderr io.Writer) func() (io.ReadCloser, error) {
+	if !onTerminal(stderr) {
+		return nil
+	}
+	path := "/dev/tty"
+	if runtime.GOOS == "windows" {
+		path = "CONIN$"
+	}
+	return func() (io.ReadCloser, error) { return os.Open(path) }
 }
 
 func onTerminal(stream any) bool {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -146,7 +147,9 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"bans", "admin scan"},
 		{"bans add client dev-1 --purge -y", "discarded its wills, cleared 1 retained message"},
 		{"bans delete address 10.0.0.0/8 -y", "lifted"},
-		{"users set pump-1", "1 created"},
+		{"users add pump-1", "1 created"},
+		{"users end-old pump-1 -y", "0 users"},
+		{"clients --old-password", "No clients"},
 		{"users set pump-2", "1 created"},
 		{"users set pump-3 --keep-old 1h", "1 created"},
 		{"users list mp-2", "pump-2"},
@@ -174,7 +177,24 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		n.expect(line+" --node typo", 1, "node not found")
 		n.expect(line+" --node "+nodes[0].Name, 0, "")
 	}
+	n.declineReplacing()
 	n.checkCoverage()
+}
+
+// declineReplacing answers the question that users set asks only on a terminal.
+func (n *proxiedNode) declineReplacing() {
+	a, err := apiclient.Remote(n.url, n.caFile, os.Getenv(apiclient.PasswordVariable))
+	testutil.Must(n.t, err)
+	defer a.Close()
+	var users ctl.Users
+	var out strings.Builder
+	users.Set.File = "-"
+	n.expect("users add pump-8", 0, "1 created")
+	n.expect("users add pump-9", 0, "1 created")
+	e := &ctl.Env{API: a, Stdin: strings.NewReader("pump-8\npump-9\n"), Stdout: &out, Stderr: &out, Interactive: true}
+	if err := ctl.Run(n.t.Context(), &users.Set, e); err == nil || !strings.Contains(out.String(), "2 existing users") {
+		n.t.Errorf("%v: %s", err, &out)
+	}
 }
 
 func (n *proxiedNode) checkCoverage() {

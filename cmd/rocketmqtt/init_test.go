@@ -62,7 +62,7 @@ func TestInitGivesSecuredBroker(t *testing.T) {
 
 	pub := "pub -h 127.0.0.1 -p " + port + " --cafile " + d.CAFile + " -V 5 -q 1 -m on "
 	m.expect(pub+"-t any -u home -P "+d.Password, exitOK)
-	name, password, _ := strings.Cut(strings.Split(m.expect("users set pump-7", exitOK), "\n")[0], "\t")
+	name, password, _ := strings.Cut(strings.Split(m.expect("users add pump-7", exitOK), "\n")[0], "\t")
 	m.expect(pub+"-t devices/pump-7/state -u "+name+" -P "+password, exitOK)
 	m.expect("check --user pump-7 --topic devices/pump-8/state", exitOK, "publish   no")
 

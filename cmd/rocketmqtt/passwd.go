@@ -84,6 +84,9 @@ func (p *passwdRun) run() error {
 	if !p.Mosquitto {
 		_, err = fmt.Fprintf(p.env.Stdout, "%s: user %s %s\n", p.File, p.User, done)
 	}
+	if isForConsole := len(operator.RolesIn(old))+len(operator.RolesIn(next)) > 0; !isForConsole && !p.Convert {
+		p.warnAboutStoredUser()
+	}
 	return err
 }
 

@@ -174,3 +174,109 @@ func TestUsersNeedAListener(t *testing.T) {
 	p.expect("users set pump", 1, "login=users")
 	p.expect("users", 0, "login=users")
 }
+
+func TestFinishRotation(t *testing.T) {
+	p := startProvisioned(t, map[string]string{"login": "users"})
+	first, idle := p.set("pump"), p.set("idle")
+	early := p.connect("early", first)
+	second := p.set("pump --keep-old 7d")
+	p.set("idle --keep-old 7d")
+	late, updated := p.connect("late", first), p.connect("updated", second)
+
+	if out := p.expect("clients --old-password", 0, "early"); !strings.Contains(out, "late") || strings.Contains(out, "updated") {
+		t.Errorf("the old password is used by:\n%s", out)
+	}
+	p.expect("clients show early", 0, "old; ")
+	if _, out, _ := run(t, "users", "show", "pump", "--data-dir", p.data); !strings.Contains(out, "2 connected clients") {
+		t.Errorf("the operator sees:\n%s", out)
+	}
+	if out := p.expect("users show pump", 0, "Old password until"); strings.Contains(out, "client") {
+		t.Errorf("the provisioner sees:\n%s", out)
+	}
+
+	p.expect("users end-old -y pump typo", 1, "unknown or deleted: typo")
+	early.ReadToEnd()
+	late.ReadToEnd()
+	updated.Ping()
+	p.expectRefusal(mqtt.BadUserNameOrPassword, "late", first)
+	p.expect("clients --old-password", 0, "Offline devices may")
+	asleep := p.connect("asleep", idle)
+	p.expect("users end-old -y --all", 0, "of 1 user")
+	asleep.ReadToEnd()
+}
+
+// passwordFileWith returns a new file in which the users have the password "leaked".
+func passwordFileWith(t *testing.T, names ...string) string {
+	file := filepath.Join(t.TempDir(), "passwords")
+	testutil.Must(t, os.WriteFile(file, nil, 0o600))
+	for _, name := range names {
+		run(t, "passwd", "-I", "101", "-b", file, name, "leaked")
+	}
+	return file
+}
+
+func TestStoredUsersComeFirst(t *testing.T) {
+	file := passwordFileWith(t, "pump", "valve")
+	p := startProvisioned(t, map[string]string{"passwordFile": file, "login": "users,file"})
+	pump, valve := p.connect("pump", withPassword("pump", "leaked")), p.connect("valve", withPassword("valve", "leaked"))
+	p.expect("users add valve", 0, "1 already existed")
+	p.expect("users set valve --keep-old 1h", 1, "users import")
+	valve.Ping()
+	p.expect("users set valve", 0, "decides instead of the password file")
+	valve.ReadToEnd()
+	p.expectRefusal(mqtt.BadUserNameOrPassword, "valve", withPassword("valve", "leaked"))
+
+	p.expect("users import "+file, 0, "the stored user now decides")
+	if out := p.expect("users show pump", 0, "Overrides"); strings.Contains(out, "Shadowed") {
+		t.Error(out)
+	}
+	p.set("pump --keep-old 1h")
+	pump.Ping()
+	p.expect("clients --old-password", 0, "pump")
+	p.expect("users end-old -y pump", 0, "of 1 user")
+	pump.ReadToEnd()
+	p.expect("users delete -y pump", 1, "still admits pump")
+}
+
+func TestListenersDisagreeAboutTheOrder(t *testing.T) {
+	file := passwordFileWith(t, "pump")
+	p := startProvisioned(t, map[string]string{
+		"passwordFile": file, "login": "users,file", "listener.legacy.port": porttest.Port(t),
+		"listener.legacy.bindAddress": "127.0.0.1", "listener.legacy.login": "file",
+	})
+	p.expect("users set pump", 1, "passwd FILE USER")
+	p.expect("users import "+file, 0, "shadowed by the password file "+file+" (on legacy)")
+	p.expect("users set pump", 0, "(on legacy) decides about pump")
+	p.expectRefusal(mqtt.BadUserNameOrPassword, "pump", withPassword("pump", "leaked"))
+}
+
+func TestPasswdNamesStoredUser(t *testing.T) {
+	file := passwordFileWith(t, "pump")
+	p := startProvisioned(t, map[string]string{"login": "users"})
+	p.expect("users import "+file, 0, "1 created")
+	for _, c := range [][3]string{
+		{"users,file", "-b FILE pump new", `the stored user "pump" decides on the listeners tcp`},
+		{"file,users", "-b FILE pump new", ""},
+		{"", "-b FILE pump new", "decides if login lists users before file"},
+		{"users,file", "-b FILE valve new", ""},
+		{"users,file", "--delete FILE valve", ""},
+		{"file,users", "--delete FILE pump", `"pump" can still log in`},
+		{"file", "-b FILE pump new", ""},
+		{"file", "--delete FILE pump", ""},
+	} {
+		conf, settings := t.TempDir(), ""
+		if c[0] != "" {
+			settings = "passwordFile=" + filepath.ToSlash(file) + "\nlogin=" + c[0] + "\n"
+		}
+		testutil.Must(t, os.WriteFile(filepath.Join(conf, "service.conf"), []byte(settings), 0o600))
+		args := strings.Fields("passwd --conf " + conf + " --data-dir " + p.data + " " + strings.Replace(c[1], "FILE", file, 1))
+		if code, _, stderr := run(t, args...); code != 0 || !strings.Contains(stderr, c[2]) || (stderr == "") != (c[2] == "") {
+			t.Errorf("%q: exit status %d: %s", c, code, stderr)
+		}
+	}
+
+	// It does not know the broker.
+	if _, _, stderr := run(t, "passwd", "--delete", passwordFileWith(t, "pump"), "pump"); !strings.Contains(stderr, "users delete") {
+		t.Errorf("the deletion has printed %q", stderr)
+	}
+}

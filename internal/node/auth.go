@@ -130,8 +130,9 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 		if running && skipped != nil && next.Users() == 0 {
 			return errors.New(skipped[0])
 		}
-		f.Reload(next)
+		changed := f.Reload(next)
 		if running {
+			l.warnAboutStoredUsers(f, changed, log)
 			logSuspectLines(log, skipped)
 		}
 		running = true

@@ -103,7 +103,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.checkAccepting, Bans: n.bans, Log: n.log,
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
-		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf,
+		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf, RankOf: n.rankOf,
 	}
 	o.LogLevel, o.Listeners = n.control.logLevel, n.describeListeners()
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside

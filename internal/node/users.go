@@ -2,12 +2,15 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 func (n *Node) openUsers(path string) (err error) {
@@ -20,10 +23,10 @@ func (n *Node) openUsers(path string) (err error) {
 }
 
 // usersMethod returns the authentication method for the list of users.
-func (n *Node) usersMethod() *auth.Users { return auth.NewUsers(n.users, signatureUser(n.cfg)) }
+func (n *Node) usersMethod() *auth.Users { return auth.NewUsers(n.users, configuredUser(n.cfg)) }
 
-// signatureUser returns the name that a whole fleet shares, which a stored user must not take over.
-func signatureUser(c *config.Config) string {
+// configuredUser returns the name in the key username, which a stored user must not take over.
+func configuredUser(c *config.Config) string {
 	if slices.Contains(c.AllMethods(), auth.LoginSignature) || slices.Contains(c.AllMethods(), auth.LoginPassword) {
 		return c.Auth.Username
 	}
@@ -43,14 +46,81 @@ func (n *Node) acceptsUsers() bool {
 // shadowOf implements admin.Options.ShadowOf.
 func (n *Node) shadowOf(name string) string {
 	if name != "" && name == n.auth.users.Except() {
-		return "the username setting"
+		return usernameSetting
+	}
+	return n.describeOther(name, func(p auth.Precedence) bool { return !p.AcceptsStored || n.users.Hashes(name) == nil })
+}
+
+// rankOf implements admin.Options.RankOf.
+func (n *Node) rankOf(name string) (rank admin.UserRank) {
+	if name == n.auth.users.Except() {
+		return admin.UserRank{Yields: true}
 	}
 	for _, a := range n.auth.access {
-		if f, ok := a.chain.Method(auth.LoginFile).(*auth.PasswordFile); ok && f.Has(name) {
-			return "the password file " + f.Path
+		p := a.chain.PrecedenceOf(name)
+		rank.Decides = rank.Decides || p.AcceptsStored
+		rank.Yields = rank.Yields || (!p.AcceptsStored && p.Other.Name != "")
+	}
+	rank.Overrides = n.describeOther(name, func(p auth.Precedence) bool { return p.AcceptsStored })
+	return rank
+}
+
+const usernameSetting = "the username setting"
+
+// describeOther names a method besides the stored users that has a name, or returns "". It looks at
+// the selected listeners, and names them if the method has another rank on the rest.
+func (n *Node) describeOther(name string, selected func(auth.Precedence) bool) string {
+	var listeners []string
+	var first string
+	var method auth.Method
+	isPartial := false
+	for listener, a := range n.auth.access {
+		p := a.chain.PrecedenceOf(name)
+		if p.Other.Name == "" || !selected(p) {
+			isPartial = isPartial || p.Other.Name != "" || p.AcceptsStored
+			continue
+		}
+		listeners = append(listeners, listener)
+		if first == "" || listener < first {
+			first, method = listener, p.Other
 		}
 	}
-	return ""
+	if listeners == nil {
+		return ""
+	}
+
+	text := usernameSetting
+	if f, ok := method.Authenticator.(*auth.PasswordFile); ok && method.Name == auth.LoginFile {
+		text = "the password file " + f.Path
+	}
+	if isPartial {
+		// The listeners may have different files.
+		listeners = slices.DeleteFunc(listeners, func(l string) bool {
+			return n.auth.access[l].chain.PrecedenceOf(name).Other != method
+		})
+		slices.Sort(listeners)
+		text += " (on " + strings.Join(listeners, ", ") + ")"
+	}
+	return text
+}
+
+// warnAboutStoredUsers is called with the names whose lines in a password file have changed. It
+// reports those that can still log in with the password of a stored user, because an edit of the
+// file is usually meant to end the previous password.
+func (l *authenticators) warnAboutStoredUsers(f *auth.PasswordFile, changed []string, log *slog.Logger) {
+	changed = slices.DeleteFunc(changed, func(name string) bool {
+		for _, a := range l.access {
+			if a.chain.Method(auth.LoginFile) == f && a.chain.PrecedenceOf(name).AcceptsStored && l.users.Has(name) {
+				return false
+			}
+		}
+		return true
+	})
+	if len(changed) > 0 {
+		log.Warn("a stored user decides instead of a changed line of the password file",
+			"file", f.Path, "users", admin.SummarizeUsers(changed),
+			"hint", "the stored password is still valid; replace it with rocketmqtt users set USER, or revoke it with users delete")
+	}
 }
 
 func (n *Node) usersProblems() []health.Problem {

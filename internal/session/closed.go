@@ -24,7 +24,7 @@ func (c *Client) Closed(reason string) {
 	if c.listed {
 		c.m.listed.remove(c)
 	}
-	if c.login.recheck != nil {
+	if c.login.recheck() != nil {
 		c.m.rechecks.remove(c)
 	}
 	c.m.log.Debug("client disconnected", "client", c.id, "peer", c.peer.Addr, "reason", reason)

@@ -20,6 +20,8 @@ type State struct {
 	KeepAlive time.Duration
 	Expiry    uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 	Will      string // the will topic, or empty if there is no will
+	// OldPassword is set if the client has logged in with a password that a rotation has replaced.
+	OldPassword bool
 
 	Received, Sent int64 // PUBLISH packets on this connection
 	// Acknowledged counts the completed QoS 1 and 2 deliveries of this connection. It wraps around.
@@ -62,6 +64,7 @@ func (c *Client) ID() string { return c.id }
 
 // State returns the client's current state, or false if its connection has ended.
 func (c *Client) State() (State, bool) {
+	oldPassword := c.login.usesOldPassword()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.hasEnded() {
@@ -72,7 +75,7 @@ func (c *Client) State() (State, bool) {
 		Connected: c.m.opts.Clock.ToWall(c.acceptedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
 		Received: c.in.count.Load(), Sent: c.out.writer.count, Acknowledged: c.out.acked,
 		Unacknowledged: c.out.window.Len(), Window: c.out.window.limit, Receiving: c.in.countReceiving(),
-		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
+		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(), OldPassword: oldPassword,
 	}
 	if c.will != nil {
 		s.Will = c.will.Topic

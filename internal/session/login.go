@@ -13,10 +13,24 @@ type login struct {
 	authz *authorizer
 
 	// These fields are set while CONNECT is handled.
-	expiresAt  int64         // auth.Identity.Expires in Unix seconds, or 0
-	stillValid func() bool   // auth.Identity.StillValid
-	recheck    *auth.Recheck // auth.Identity.Recheck
-	enhanced   *enhanced     // nil if CONNECT named no authentication method
+	expiresAt  int64       // auth.Identity.Expires in Unix seconds, or 0
+	stillValid func() bool // auth.Identity.StillValid
+	checks     rare[loginChecks]
+	enhanced   *enhanced // nil if CONNECT named no authentication method
+}
+
+// loginChecks holds the parts of an auth.Identity that only some methods set.
+type loginChecks struct {
+	recheck *auth.Recheck
+	isOld   func() bool
+}
+
+func (li *login) recheck() *auth.Recheck { return li.checks.get().recheck }
+
+// usesOldPassword takes the lock of the list of users, so the caller must not hold mu.
+func (li *login) usesOldPassword() bool {
+	isOld := li.checks.get().isOld
+	return isOld != nil && isOld()
 }
 
 // credentialsExpired returns the reason for disconnecting a client whose credentials have expired.
@@ -56,7 +70,10 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 			LogFields: []any{"err", err, "key", "bindClientId"},
 		}
 	}
-	li.id, li.origin, li.recheck = id, xxhash.Sum64String(id), who.Recheck
+	li.id, li.origin = id, xxhash.Sum64String(id)
+	if who.Recheck != nil || who.IsOld != nil {
+		*li.checks.edit() = loginChecks{who.Recheck, who.IsOld}
+	}
 	if fault := li.checkBans(li.id); fault != nil {
 		return fault
 	}

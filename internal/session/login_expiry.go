@@ -33,7 +33,7 @@ func (c *Client) watchLogin() *mqtt.Error {
 	if c.login.stillValid != nil && !c.login.stillValid() {
 		return credentialsRevoked()
 	}
-	if c.login.recheck != nil {
+	if c.login.recheck() != nil {
 		c.m.rechecks.schedule(c)
 	}
 	return c.checkBans(c.id) // DisconnectBanned could not see the client until now

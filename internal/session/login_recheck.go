@@ -24,7 +24,7 @@ func (r *rechecks) schedule(c *Client) {
 	if r.due == nil {
 		r.due = map[*Client]time.Time{}
 	}
-	r.due[c] = c.m.opts.Now().Add(c.login.recheck.Interval - rand.N(c.login.recheck.Interval/2))
+	r.due[c] = c.m.opts.Now().Add(c.login.recheck().Interval - rand.N(c.login.recheck().Interval/2))
 }
 
 func (r *rechecks) remove(c *Client) {
@@ -40,7 +40,7 @@ func (r *rechecks) takeDue(now time.Time) (clients []*Client) {
 	defer r.mu.Unlock()
 	for c, due := range r.due {
 		if all || !now.Before(due) {
-			clients, r.due[c] = append(clients, c), now.Add(c.login.recheck.Interval)
+			clients, r.due[c] = append(clients, c), now.Add(c.login.recheck().Interval)
 		}
 	}
 	return clients
@@ -79,7 +79,7 @@ func (m *Manager) recheck(ctx context.Context, clients []*Client) {
 		}
 		running.Go(func() {
 			defer func() { <-slots }()
-			switch valid, err := c.login.recheck.Check(ctx); {
+			switch valid, err := c.login.recheck().Check(ctx); {
 			case err == nil && !valid:
 				c.login.endLogin(credentialsRevoked())
 			case err != nil && ctx.Err() == nil:

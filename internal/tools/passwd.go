@@ -21,6 +21,8 @@ type Passwd struct {
 	SHA512, Scram         bool
 	Iterations            int
 	Role                  string
+
+	Conf, DataDir string // of the broker whose stored users may have the same name
 }
 
 func passwdOptions() []option[Passwd] {
@@ -53,6 +55,14 @@ func passwdOptions() []option[Passwd] {
 			passwd, "| --role", "ROLE", "role",
 			"For a consoleUsers file: viewer, operator, publisher or provisioner. Default: keep the current role.",
 			(*Passwd).setRole,
+		},
+		{
+			passwd, "| --conf", "PATH", "path", "The broker's configuration, to warn if a stored user has the same name.",
+			func(p *Passwd, path string) error { p.Conf = path; return nil },
+		},
+		{
+			passwd, "| --data-dir", "DIR", "directory", "The broker's data directory, for the same warning.",
+			func(p *Passwd, dir string) error { p.DataDir = dir; return nil },
 		},
 		{passwd, "| -h --help", "", "", "Print this help.", func(*Passwd, string) error { return errHelp }},
 	}

@@ -38,9 +38,16 @@ func (g *generator) provision(user string) {
 	}
 	for range 1 + g.IntN(5) {
 		switch n := g.IntN(100); {
+		case n < 8:
+			g.add("add-user", user, g.anyNode(), g.maybe(30, "", "chosen"))
 		case n < 45:
 			g.add("set-user", user, g.anyNode(), g.maybe(35, "", "chosen", "reuse=0", "reuse=0", "reuse=1"),
 				g.maybe(50, "keep=", 1, 5, 20, 3600))
+			if g.chance(30) {
+				g.add("list-old", g.anyNode())
+			}
+		case n < 52:
+			g.add("end-old", user, g.anyNode())
 		case n < 65:
 			g.add("delete-user", user, g.anyNode())
 		case n < 72 && g.enabled["rocketmq"]:

@@ -29,6 +29,8 @@ func (a account) apply(c *userChange, password string) account {
 	switch {
 	case c.deletes:
 		return account{}
+	case c.endsOld:
+		return account{current: a.current}
 	case c.password == a.current && c.result != userReplaced && c.result != userCreated:
 		return a
 	case c.keep == 0 || c.result == userCreated || c.password == password:
@@ -42,12 +44,16 @@ func (a account) apply(c *userChange, password string) account {
 // resultOf returns what the API must answer in this state.
 func (a account) resultOf(c *userChange) string {
 	switch {
-	case c.deletes && a.current == "":
+	case !c.setsPassword() && a.current == "":
 		return userNotFound
+	case c.endsOld:
+		return oldEnded
 	case c.deletes:
 		return userDeleted
 	case a.current == "":
 		return userCreated
+	case c.adds:
+		return userExists
 	case a.current == c.password:
 		return userUnchanged
 	}
@@ -101,21 +107,23 @@ func (o *oracle) mayLose(c *userChange) bool {
 	return slices.ContainsFunc(o.unseenBy(c), func(e *userChange) bool {
 		hadNothingToDo := (c.result == userUnchanged || c.result == userNotFound) && o.sharedBy(e) > c.from
 		keptNone := e.keep == 0 || e.result != userReplaced
-		return hadNothingToDo || (!c.deletes && (e.deletes || (keptNone && c.keeps()) || e.overlaps(c.span)))
+		return hadNothingToDo || c.adds || c.endsOld || (!c.deletes && (e.deletes || (keptNone && c.keeps()) || e.overlaps(c.span)))
 	})
 }
 
 // mayVanish reports whether a later rotation may have replaced c without knowing of it. If both
 // keep old passwords, the result is as if c had not happened.
 func (o *oracle) mayVanish(c *userChange, later []*userChange) bool {
-	return c.keeps() && slices.ContainsFunc(later, func(l *userChange) bool { return l.keeps() && slices.Contains(o.unseenBy(l), c) })
+	return c.keeps() && slices.ContainsFunc(later, func(l *userChange) bool {
+		return (l.keeps() || l.endsOld) && slices.Contains(o.unseenBy(l), c)
+	})
 }
 
 // accounts returns the states that a user may have during a window.
 func (o *oracle) accounts(user, password string, during window, due func(*userChange) instant) []account {
 	states := map[account]bool{{}: true}
 	for i, c := range o.userChanges[:during.begun] {
-		if c.user != user || c.undone < during.from || c.result == tooManyPasswords {
+		if c.user != user || c.undone < during.from || c.result == tooManyPasswords || c.result == userExists {
 			continue
 		}
 		mayLose, next := o.mayLose(c), map[account]bool{}
@@ -124,6 +132,10 @@ func (o *oracle) accounts(user, password string, during window, due func(*userCh
 			next = maps.Clone(states)
 		}
 		for a := range states {
+			if c.adds && a.current != "" && !mayLose { // it knew of the user
+				next[a] = true
+				continue
+			}
 			// If it found a user that had been deleted, then it did not know of the deletion.
 			if hasLost := mayLose && a.current == "" && (c.result == userReplaced || c.result == userUnchanged); !hasLost {
 				next[a.apply(c, password)] = true
@@ -163,6 +175,9 @@ func (o *oracle) checkUsers() {
 	for i, c := range o.userChanges {
 		o.checkUserResult(c, i)
 	}
+	for _, list := range o.oldLists {
+		o.checkOldList(list)
+	}
 	for _, l := range o.logins {
 		switch valid := o.validity(l, l.opened); {
 		case l.admitted() && !valid.ever:
@@ -174,6 +189,23 @@ func (o *oracle) checkUsers() {
 			o.report("valid password called wrong", "%v", l)
 		case !l.denied() && valid.always == valid.ever && !o.mayLackList(l) && !o.impaired(o.sites[0], l.opened.span):
 			o.report("login refused without cause", "%v", l)
+		}
+	}
+}
+
+// checkOldList requires that a list has no login with the current password and, if it claims to be
+// complete, every login with an old one.
+func (o *oracle) checkOldList(list *oldList) {
+	for _, l := range o.logins {
+		isCurrent := func(a account) bool { return a.current == l.password }
+		states, isListed := o.accountsFor(l, list.window), slices.Contains(list.ids, l.id)
+		isConnected := l.admitted() && l.opened.to < list.from && list.to < l.ended
+		switch {
+		case isListed && len(where(states, isCurrent)) == len(states) && !o.hashedTwice(l):
+			o.report("current password listed as old", "%v, at %v", l, list.from)
+		case !isListed && list.complete && isConnected && !slices.ContainsFunc(states, isCurrent) && o.validity(l, list.window).always &&
+			!o.impaired(o.sites[0], list.span):
+			o.report("old password not listed", "%v, by node %d at %v", l, list.node.port, list.from)
 		}
 	}
 }
@@ -198,7 +230,7 @@ func (o *oracle) mayBeRevoked(c *connection) bool {
 
 // mayLackList reports whether a node was rightly unavailable while it read the very first user.
 func (o *oracle) mayLackList(l *login) bool {
-	first := slices.IndexFunc(o.userChanges, func(c *userChange) bool { return !c.deletes && c.acknowledged() })
+	first := slices.IndexFunc(o.userChanges, func(c *userChange) bool { return c.setsPassword() && c.acknowledged() })
 	return o.sites[0].clustered && l.connack != nil && l.connack.Code == mqtt.ServerUnavailable &&
 		first >= 0 && l.opened.overlaps(span{o.userChanges[first].from, o.userChanges[first].to + userLag})
 }

@@ -33,6 +33,9 @@ import (
 //	rewind TARGET [by=SECONDS]            a client, a KIND, or group=NAME [filter=FILTER]
 //	set-user [user=NAME] [keep=SECONDS]   create or rotate, with a generated password
 //	set-user chosen|reuse=N               with a new password of ours, or the Nth before the last
+//	add-user [user=NAME] [chosen]         create, unless it exists
+//	end-old [user=NAME]                   end its old passwords
+//	list-old                              ask which logins use an old password
 //	delete-user [user=NAME]
 //	login [user=NAME]                     try its latest passwords, and stay connected
 //	lose-users [broker=N] [after=N]       truncate their topic on one or all RocketMQ brokers
@@ -103,8 +106,10 @@ func (w *world) dispatch(s step) {
 		b.inject(s)
 	case "cancel":
 		b.cancelDelayed()
-	case "set-user", "delete-user":
+	case "add-user", "set-user", "end-old", "delete-user":
 		b.node(s).changeUser(s)
+	case "list-old":
+		b.node(s).listOld()
 	case "login":
 		b.node(s).logIn(w.userOf(s), 4)
 	case "lose-users":

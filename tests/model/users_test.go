@@ -22,6 +22,7 @@ import (
 type provisioning struct {
 	userChanges []*userChange
 	logins      []*login
+	oldLists    []*oldList
 	userLosses  spans // RocketMQ lost records of users
 }
 
@@ -32,23 +33,27 @@ type machine struct {
 	pathCuts spans  // it could not reach one RocketMQ broker
 }
 
-// A userChange is a request to set or delete a user.
+// A userChange is a request to add, set or delete a user, or to end its old passwords.
 type userChange struct {
 	span
 	user     string
 	node     *machine
 	deletes  bool
+	adds     bool
+	endsOld  bool
 	password string // a placeholder if the response with the generated one was lost
 	keep     time.Duration
 	result   string
 	undone   instant // when a backup without it was restored, or never
 }
 
-// The results of a userChange. The first three come from the API.
+// The results of a userChange. The first four come from the API.
 const (
 	userCreated      = "created"
 	userReplaced     = "replaced"
 	userUnchanged    = "unchanged"
+	userExists       = "exists"
+	oldEnded         = "old passwords ended"
 	userDeleted      = "deleted"
 	userNotFound     = "not found"
 	tooManyPasswords = "too many passwords"
@@ -58,15 +63,23 @@ const (
 
 // A login is a connection of a user. It stays open until the broker closes it.
 type login struct {
-	user, password string
-	node           *machine
-	opened         window // from CONNECT to CONNACK
-	connack        *mqtt.Connack
-	disconnect     *mqtt.Disconnect
-	ended          instant
+	id, user, password string
+	node               *machine
+	opened             window // from CONNECT to CONNACK
+	connack            *mqtt.Connack
+	disconnect         *mqtt.Disconnect
+	ended              instant
 
 	socket *memnet.Socket
 	input  []byte
+}
+
+// An oldList is an answer to the question which logins use an old password.
+type oldList struct {
+	window
+	node     *machine
+	ids      []string
+	complete bool
 }
 
 // A window is a span that is ordered even with the changes of users at the same instant.
@@ -104,23 +117,27 @@ func (w *world) enroll(clients []*client) {
 }
 
 func (s step) concernsUsers() bool {
-	return s.has("stored") || slices.Contains([]string{"set-user", "delete-user", "login", "lose-users"}, s.verb())
+	verbs := []string{"add-user", "set-user", "delete-user", "end-old", "list-old", "login", "lose-users"}
+	return s.has("stored") || slices.Contains(verbs, s.verb())
 }
 
 // passwordsOf returns the passwords that were set for a user, the latest first.
 func (h *provisioning) passwordsOf(user string) (all []string) {
 	for _, c := range slices.Backward(h.userChanges) {
-		if c.user == user && !c.deletes && !slices.Contains(all, c.password) {
+		if c.user == user && c.setsPassword() && !slices.Contains(all, c.password) {
 			all = append(all, c.password)
 		}
 	}
 	return all
 }
 
-// changeUser sets or deletes a user, and tries its latest passwords on that node at once.
+func (c *userChange) setsPassword() bool { return !c.deletes && !c.endsOld }
+
+// changeUser changes a user, and tries its latest passwords on that node at once.
 func (p *process) changeUser(s step) {
 	w := p.w
 	c := &userChange{span: since(w.now()), user: w.userOf(s), node: &p.machine, deletes: s.verb() == "delete-user", undone: never}
+	c.adds, c.endsOld = s.verb() == "add-user", s.verb() == "end-old"
 	if known := w.passwordsOf(c.user); s.text("reuse") != "" && known != nil {
 		c.password = known[s.number("reuse")%len(known)]
 	} else if s.has("chosen") {
@@ -130,6 +147,8 @@ func (p *process) changeUser(s step) {
 	send := p.setUser
 	if c.deletes {
 		send = p.deleteUser
+	} else if c.endsOld {
+		send = p.endOld
 	}
 	var err error
 	c.result, err = send(c)
@@ -148,7 +167,11 @@ func (p *process) setUser(c *userChange) (result string, _ error) {
 	if c.password != "" {
 		request = fmt.Appendf(request, `,"password":%q`, c.password)
 	}
-	body, err := p.api("POST", "/users", append(request, '}'))
+	path := "/users"
+	if c.adds {
+		path = "/users/add"
+	}
+	body, err := p.api("POST", path, append(request, '}'))
 	if err != nil && strings.Contains(string(body), "old passwords") {
 		return tooManyPasswords, nil
 	} else if err != nil {
@@ -173,6 +196,40 @@ func (p *process) deleteUser(c *userChange) (result string, _ error) {
 	}
 }
 
+func (p *process) endOld(c *userChange) (result string, _ error) {
+	switch body, err := p.api("POST", "/users/end-old", fmt.Appendf(nil, `{"usernames":[%q]}`, c.user)); {
+	case err != nil:
+		return resultUnknown, fmt.Errorf("%w: %s", err, body)
+	case strings.Contains(string(body), c.user):
+		return userNotFound, nil
+	}
+	return oldEnded, nil
+}
+
+// listOld asks which logins use an old password.
+func (p *process) listOld() {
+	w := p.w
+	list := &oldList{window: window{span: since(w.now()), finished: len(w.userChanges)}, node: &p.machine}
+	body, err := p.api("GET", "/clients?oldPassword=true&search=login-&limit=1000", nil)
+	list.to, list.begun = w.now(), len(w.userChanges)
+	if err != nil && p.disturbed(list.span) {
+		return
+	}
+	w.must("list the clients with old passwords", err)
+
+	var page struct {
+		Clients       []struct{ ID string }
+		Next, TotalIs string
+	}
+	w.must("decode the clients", json.Unmarshal(body, &page))
+	for _, c := range page.Clients {
+		list.ids = append(list.ids, c.ID)
+	}
+	list.complete = page.Next == "" && page.TotalIs == "exact"
+	w.oldLists = append(w.oldLists, list)
+	w.tracef("old passwords: %v, complete=%t", list.ids, list.complete)
+}
+
 // logIn sends a CONNECT for each of a user's latest passwords.
 func (p *process) logIn(user string, passwords int) (begun []*login) {
 	w, known := p.w, append(p.w.passwordsOf(user), "never set")
@@ -181,9 +238,9 @@ func (p *process) logIn(user string, passwords int) (begun []*login) {
 		if l.socket == nil {
 			break
 		}
-		l.opened = window{span: since(w.now()), finished: len(w.userChanges)}
+		l.id, l.opened = fmt.Sprint("login-", len(w.logins)), window{span: since(w.now()), finished: len(w.userChanges)}
 		l.socket.Push((&mqtt.Connect{
-			Version: mqtt.V5, ClientID: fmt.Append(nil, "login-", len(w.logins)), CleanStart: true, ReceiveMaximum: 1,
+			Version: mqtt.V5, ClientID: []byte(l.id), CleanStart: true, ReceiveMaximum: 1,
 			HasUsername: true, Username: []byte(user), HasPassword: true, Password: []byte(secret),
 		}).Append(nil, mqtt.V5))
 		w.logins, begun = append(w.logins, l), append(begun, l)

@@ -66,7 +66,10 @@ type Identity struct {
 	// false once the user has been removed from the password file. It is safe for concurrent use
 	// and does not block. If StillValid is nil, the credentials stay valid until Expires.
 	StillValid func() bool
-	// Listed is set for a user of the UserList, whose changes are reported by name.
+	// IsOld, if not nil, reports whether the password is only still valid because a rotation has
+	// kept it. It is safe for concurrent use and does not block.
+	IsOld func() bool
+	// Listed is set if StillValid depends on the UserList, whose changes are reported by name.
 	Listed bool
 	// Recheck, if not nil, repeats the authentication periodically.
 	Recheck *Recheck
@@ -82,6 +85,9 @@ type Identity struct {
 	Err error
 	// ClaimedUser is the unverified user name that the client sent in an Exchange, for the log.
 	ClaimedUser string
+
+	hash     string // the hash that the password has matched, if any
+	isStored bool   // the hash is from the UserList
 }
 
 // Recheck periodically asks a remote server whether a connected client is still allowed.

@@ -86,7 +86,7 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 func decide(methods []Method, r *Request) (who Identity, result Result, by string) {
 	var errs []string
 	unavailable := false // a later method can still admit the client, but not refuse it for good
-	for _, l := range methods {
+	for i, l := range methods {
 		if m, ok := l.Authenticator.(passwordMethod); ok {
 			who, result = m.verify(r)
 		} else {
@@ -97,8 +97,10 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 			unavailable = true
 		case result != NotKnown && result != Allowed && unavailable:
 			return Identity{}, UsersUnavailable, LoginUsers
+		case result == WrongPassword:
+			return who.explainPrecedence(r.Username, l, methods[i+1:]), result, l.Name
 		case result != NotKnown:
-			return who, result, l.Name
+			return who.yieldToEarlier(methods), result, l.Name
 		case who.Err != nil:
 			errs = append(errs, l.Name+": "+who.Err.Error())
 		}
@@ -139,32 +141,34 @@ func (c *Chain) MayAdmit(principal string) (admits, withRules bool) {
 // Begin implements Exchanger.
 func (c *Chain) Begin(method string, r *Request) Exchange {
 	var methods []passwordMethod
-	for _, l := range *c.methods.Load() {
+	all := *c.methods.Load()
+	for _, l := range all {
 		if m, ok := l.Authenticator.(passwordMethod); ok {
 			methods = append(methods, m)
 		}
 	}
 	if e := beginScram(method, r, nil, methods...); e != nil {
-		return countedExchange{e, c.stats}
+		return chainExchange{e, all, c.stats}
 	}
 	return nil
 }
 
-// countedExchange is an Exchange that records its result in Stats.
-type countedExchange struct {
+// chainExchange is an Exchange with the methods of a Chain. It records its result in Stats.
+type chainExchange struct {
 	Exchange
-	stats *Stats
+	methods []Method
+	stats   *Stats
 }
 
 // Step implements Exchange.
-func (e countedExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
+func (e chainExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
 	answer, who, result = e.Exchange.Step(data)
 	login := LoginFile
-	if who.Listed {
+	if who.isStored {
 		login = LoginUsers
 	}
 	e.stats.count(login, result)
-	return answer, who, result
+	return answer, who.yieldToEarlier(e.methods), result
 }
 
 func (s *Stats) count(login string, r Result) {

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha512"
@@ -72,6 +73,20 @@ func HashPassword(password string, iterations int) (string, error) {
 	}
 	b64 := base64.StdEncoding.EncodeToString
 	return fmt.Sprintf("$7$%d$%s$%s", h.iterations, b64(h.salt), b64(sum)), nil
+}
+
+// readings returns the passwords that a client may mean by the bytes that it has sent, the most
+// likely one first.
+//
+// mosquitto ends a password at its first zero byte, and some firmware relies on that by sending its
+// whole buffer. Our own tools hash all bytes, so a password that was set with a zero byte in it
+// is still required in full.
+func (h *hash) readings(sent []byte) [][]byte {
+	text, _, hasZero := bytes.Cut(sent, []byte{0})
+	if hasZero && (h.kind == shaHash || h.kind == pbkdf2Hash || h.kind == argonHash) {
+		return [][]byte{text, sent}
+	}
+	return [][]byte{sent}
 }
 
 // matches reports whether h is the hash of password.

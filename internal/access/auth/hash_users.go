@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -24,6 +25,7 @@ const (
 	sha256Prefix  = "$sha256$"
 	generatedSum  = 16 // bytes; a longer sum would be stronger than the password
 	maxBcryptCost = 14 // about a second
+	bcryptKeySize = 72 // bytes
 )
 
 var bcryptShape = regexp.MustCompile(`^\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$`)
@@ -61,10 +63,18 @@ func CheckUserHash(text string) error {
 	return err
 }
 
-// MatchesUserHash reports whether text is a hash of password.
+// MatchesUserHash reports whether text is certainly a hash of this very password, and not only of
+// one that a login cannot tell from it.
 func MatchesUserHash(text string, password []byte) bool {
 	h, err := parseUserHash(text)
-	return err == nil && h.matches(password)
+	if err != nil {
+		return false
+	}
+	// bcrypt appends a zero byte, and then cuts or repeats the result to fill its key.
+	if h.kind == bcryptHash && (len(password) >= bcryptKeySize || bytes.IndexByte(password, 0) >= 0) {
+		return false
+	}
+	return h.matches(password)
 }
 
 // TiedClientID returns the client ID that TieToClientID has appended to a hash, or "".

@@ -180,7 +180,10 @@ func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 // PasswordFile authenticates clients against a password file. The principal is the user name.
 type PasswordFile struct {
 	verifier
-	Path    string // for messages
+	Path string // for messages
+	// Exact makes a zero byte part of a password, whatever the hash. It is for files that are not
+	// for MQTT clients, and must be set before the first use.
+	Exact   bool
 	current atomic.Pointer[Passwords]
 
 	nonce func() string // overrides the random SCRAM nonce in tests
@@ -198,14 +201,16 @@ func NewPasswordFile(p *Passwords) *PasswordFile {
 func (f *PasswordFile) ShareLimit(other *Users) { f.hashing = other.hashing }
 
 // Reload replaces the users. The identities of users who were removed, or whose hash changed,
-// become invalid.
-func (f *PasswordFile) Reload(next *Passwords) {
+// become invalid. It returns the names of those users and of the new ones.
+func (f *PasswordFile) Reload(next *Passwords) (changed []string) {
 	old := f.current.Load()
 	kept := map[*user]bool{}
 	for i, u := range next.all {
 		if before := old.users[u.name]; before != nil && before.text == u.text {
 			next.all[i], next.users[u.name] = before, before
 			kept[before] = true
+		} else {
+			changed = append(changed, u.name)
 		}
 	}
 	f.current.Store(next)
@@ -213,7 +218,11 @@ func (f *PasswordFile) Reload(next *Passwords) {
 		if !kept[u] {
 			u.removed.Store(true)
 		}
+		if next.users[u.name] == nil {
+			changed = append(changed, u.name)
+		}
 	}
+	return changed
 }
 
 // Authenticate implements Authenticator. Rejecting an unknown user takes as long as rejecting a
@@ -222,6 +231,13 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) { return auth
 
 // Has reports whether the file has a user.
 func (f *PasswordFile) Has(name string) bool { return f.current.Load().users[name] != nil }
+
+func (f *PasswordFile) hashes(name string) []string {
+	if u := f.current.Load().users[name]; u != nil {
+		return []string{u.text}
+	}
+	return nil
+}
 
 var errNoSuchUser = errors.New("no such user")
 
@@ -237,11 +253,16 @@ func (f *PasswordFile) verify(r *Request) (Identity, Result) {
 	}
 	result := f.limited(r, func() bool {
 		// A burst of logins by one user has queued before the first of them filled the cache.
-		right := f.isCached(u, r.Password) || u.hash.matches(r.Password)
-		if right {
-			u.lastVerified.Store(f.digest(r.Password))
+		if f.isCached(u, r.Password) {
+			return true
 		}
-		return right
+		for _, password := range f.readings(u, r.Password) {
+			if u.hash.matches(password) {
+				u.lastVerified.Store(f.digest(password))
+				return true
+			}
+		}
+		return false
 	})
 	if result != Allowed {
 		return Identity{}, result
@@ -251,20 +272,28 @@ func (f *PasswordFile) verify(r *Request) (Identity, Result) {
 
 func (f *PasswordFile) decoy(r *Request) (busy bool) {
 	u := f.decoyUser(f.current.Load(), r.Username)
-	return u != nil && f.limited(r, func() bool { return u.hash.matches(r.Password) }) == Busy
+	return u != nil && f.limited(r, func() bool { return slices.ContainsFunc(f.readings(u, r.Password), u.hash.matches) }) == Busy
+}
+
+func (f *PasswordFile) readings(u *user, sent []byte) [][]byte {
+	if f.Exact {
+		return [][]byte{sent}
+	}
+	return u.hash.readings(sent)
 }
 
 func (u *user) identity() Identity {
-	return Identity{Principal: u.name, StillValid: u.stillValid, OnlyClientID: u.clientID}
+	return Identity{Principal: u.name, StillValid: u.stillValid, OnlyClientID: u.clientID, hash: u.text}
 }
 
 func (u *user) stillValid() bool { return !u.removed.Load() }
 
-// isCached reports whether password is the one that was last verified for u. Without this cache, a
-// whole fleet that reconnects at once would cost minutes of CPU time.
-func (f *PasswordFile) isCached(u *user, password []byte) bool {
+// isCached reports whether a client has sent the password that was last verified for u. Without
+// this cache, a whole fleet that reconnects at once would cost minutes of CPU time.
+func (f *PasswordFile) isCached(u *user, sent []byte) bool {
 	last := u.lastVerified.Load()
-	return last != nil && hmac.Equal(last[:], f.digest(password)[:])
+	return last != nil &&
+		slices.ContainsFunc(f.readings(u, sent), func(password []byte) bool { return hmac.Equal(last[:], f.digest(password)[:]) })
 }
 
 // decoyUser returns the user whose hash is checked when a client sends an unknown user name, or nil

@@ -34,13 +34,19 @@ const (
 // wrongCredentials is the reason that a client is given regardless of whether the user exists.
 const wrongCredentials = "wrong user name or password"
 
+// passwordHint is the hint for a wrong password of a file, which command would replace.
+func passwordHint(command string) string {
+	return "give the client its user's current password; only if that is lost, replace it with " + command +
+		", which locks out every client that has it"
+}
+
 // refusals holds the texts for each refusal. The client and the operator both see the reason. Only
 // the operator sees the hint.
 var refusals = [numResults]struct{ reason, hint string }{
 	BadCredentials: {reason: wrongCredentials, hint: SignatureHint},
 	NotAuthorized:  {reason: "not authorized", hint: AnonymousHint},
 	NotKnown:       {reason: wrongCredentials, hint: "no authentication method recognizes this client; check the login setting"},
-	WrongPassword:  {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd FILE USER"},
+	WrongPassword:  {reason: wrongCredentials, hint: passwordHint("rocketmqtt passwd FILE USER")},
 	Busy: {
 		reason: "too many clients are authenticating at once",
 		hint:   "the client can retry; cheaper password hashes help, see docs/guides/security.md",
@@ -67,7 +73,7 @@ var refusals = [numResults]struct{ reason, hint string }{
 	UsersUnavailable: {
 		reason: "the list of users is unavailable", hint: "rocketmqtt status says why the node cannot read it; the client can retry",
 	},
-	WrongProof: {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
+	WrongProof: {reason: wrongCredentials, hint: passwordHint("rocketmqtt passwd --scram FILE USER")},
 	NoScram: {
 		reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER",
 	},

@@ -71,8 +71,12 @@ func (u *Users) verify(r *Request) (Identity, Result) {
 	}
 }
 
+// errWrongUserPassword suggests no new password. The usual cause is a device that has missed a
+// rotation, and another one would lock out the devices that have not.
 var errWrongUserPassword = &HintError{
-	Err: errors.New("the password is wrong or has been replaced"), Hint: "set a new password with rocketmqtt users set USER",
+	Err: errors.New("the password is wrong or has been replaced"),
+	Hint: "give the client its user's current password; rocketmqtt users show USER says when that was set. " +
+		"If it is lost, see docs/guides/provisioning.md#a-wrong-password",
 }
 
 func (u *Users) decoy(r *Request) (busy bool) {
@@ -80,68 +84,92 @@ func (u *Users) decoy(r *Request) (busy bool) {
 	return result == Busy
 }
 
+// candidate is one of a user's valid hashes.
+type candidate struct {
+	*hash
+	text  string
+	index int // in UserList.Hashes
+}
+
 // match returns the hash that the client's password matches. It tries the cheap and the cached ones
 // first. If the hashes are the client's own, it caches a match.
 func (u *Users) match(r *Request, hashes []string, own bool) (text string, result Result) {
-	var slow []int
+	var slow []candidate
 	for i, text := range hashes {
-		switch h, err := parseUserHash(text); {
+		h, err := parseUserHash(text)
+		switch c := (candidate{h, text, i}); {
 		case err != nil:
-		case r.HasPassword && ((h.isCheap() && h.matches(r.Password)) || (!h.isCheap() && u.isCached(r, i, text))):
+		case h.isCheap():
+			if r.HasPassword && slices.ContainsFunc(h.readings(r.Password), h.matches) {
+				return text, Allowed
+			}
+		case r.HasPassword && u.isCached(r, c):
 			return text, Allowed
-		case !h.isCheap():
-			slow = append(slow, i)
+		default:
+			slow = append(slow, c)
 		}
 	}
 	if slow == nil {
 		return "", WrongPassword
 	}
 	result = u.limited(r, func() bool {
-		// A burst of logins by one user has queued before the first of them filled the cache.
-		for _, i := range slow {
-			text = hashes[i]
-			if u.isCached(r, i, text) {
-				return true
-			}
-		}
-		for _, i := range slow {
-			text = hashes[i]
-			if MatchesUserHash(text, r.Password) {
-				if own {
-					u.cache(r, i, text)
-				}
-				return true
-			}
-		}
-		return false
+		text = u.matchSlow(r, slow, own)
+		return text != ""
 	})
 	return text, result
 }
 
-func (u *Users) cacheEntry(r *Request, i int, text string) (key uint64, digest [16]byte) {
-	return u.number(r.Username) + uint64(i), [16]byte(u.digest(append([]byte(text+"\n"), r.Password...))[:])
+// matchSlow returns the text of the candidate that the client's password matches, or "".
+func (u *Users) matchSlow(r *Request, slow []candidate, own bool) string {
+	// A burst of logins by one user has queued before the first of them filled the cache.
+	for _, c := range slow {
+		if u.isCached(r, c) {
+			return c.text
+		}
+	}
+	for _, c := range slow {
+		for _, password := range c.readings(r.Password) {
+			if c.matches(password) {
+				if own {
+					u.cache(r.Username, c, password)
+				}
+				return c.text
+			}
+		}
+	}
+	return ""
 }
 
-func (u *Users) isCached(r *Request, i int, text string) bool {
-	key, digest := u.cacheEntry(r, i, text)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	last, ok := u.verified[key]
-	return ok && hmac.Equal(last[:], digest[:])
+func (u *Users) cacheEntry(name string, c candidate, password []byte) (key uint64, digest [16]byte) {
+	return u.number(name) + uint64(c.index), [16]byte(u.digest(append([]byte(c.text+"\n"), password...))[:])
 }
 
-func (u *Users) cache(r *Request, i int, text string) {
-	key, digest := u.cacheEntry(r, i, text)
+func (u *Users) isCached(r *Request, c candidate) bool {
+	return slices.ContainsFunc(c.readings(r.Password), func(password []byte) bool {
+		key, digest := u.cacheEntry(r.Username, c, password)
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		last, ok := u.verified[key]
+		return ok && hmac.Equal(last[:], digest[:])
+	})
+}
+
+func (u *Users) cache(name string, c candidate, password []byte) {
+	key, digest := u.cacheEntry(name, c, password)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.verified[key] = digest
 }
 
-func (u *Users) identity(name, text string) Identity {
-	return Identity{
-		Principal: name, OnlyClientID: TiedClientID(text), Listed: true,
-		StillValid: func() bool { return slices.Contains(u.list.Hashes(name), text) },
+func (u *Users) hashes(name string) []string {
+	if name == u.except {
+		return nil
 	}
+	return u.list.Hashes(name)
+}
+
+func (u *Users) identity(name, text string) Identity {
+	return Identity{Principal: name, OnlyClientID: TiedClientID(text), hash: text, isStored: true}.decidedBy([]hashSource{u})
 }
 
 // scramUser returns the user's newest SCRAM hash, which only an import can have set.

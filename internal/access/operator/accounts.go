@@ -35,6 +35,7 @@ const (
 // NewAccounts returns Accounts with the given initial users.
 func NewAccounts(u *Users) *Accounts {
 	a := &Accounts{file: auth.NewPasswordFile(u.passwords), failures: map[netip.Addr]*failures{}}
+	a.file.Exact = true
 	a.users.Store(u)
 	return a
 }

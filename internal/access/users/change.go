@@ -22,6 +22,7 @@ type Change struct {
 	// longer than that, so a rotation whose response was lost can be repeated.
 	KeepOld       time.Duration
 	UnlessRevoked bool // leaves a deleted user deleted
+	UnlessExists  bool // leaves an existing user alone
 }
 
 // Outcome is the effect of a Change.
@@ -33,6 +34,7 @@ const (
 	Replaced  Outcome = "replaced"
 	Unchanged Outcome = "unchanged"
 	Skipped   Outcome = "skipped" // because of UnlessRevoked
+	Exists    Outcome = "exists"  // because of UnlessExists
 )
 
 // Result is the result of a Change.
@@ -115,7 +117,7 @@ func (l *List) hashAll(ctx context.Context, drafts []draft) error {
 	group.SetLimit(hashers())
 	for i := range drafts {
 		switch d := &drafts[i]; {
-		case d.Hash != "":
+		case d.Hash != "", d.Outcome == Exists:
 		case d.Change.Password == "":
 			d.Result.Password, d.Hash = auth.GeneratePassword()
 			d.Hash += d.began.clientIDOption()
@@ -159,6 +161,9 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 	next := old.next(d.Name, now)
 	next.hash = d.Hash
 	switch {
+	case d.Outcome == Exists, d.UnlessExists && l.Get(d.Name).isLive():
+		d.Result = Result{Outcome: Exists}
+		return "", nil
 	case old.hash == d.Hash:
 		d.Outcome, next.old = Unchanged, l.stillValid(old.old)
 		if current {
@@ -188,6 +193,11 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 	}
 	if len(next.old) > 0 {
 		next.sinceReset = next.version - old.reset()
+	}
+	if d.UnlessExists && !current {
+		// The user may exist on a broker that could not be read. With the earliest reset, this
+		// entry loses to that one.
+		next.sinceReset = next.version - next.revoked
 	}
 	return next.encode(), nil
 }

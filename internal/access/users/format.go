@@ -31,3 +31,18 @@ func cutSeal(line string) (seal string, isHeader bool) {
 	seal, _, _ = strings.Cut(rest, "\t")
 	return seal, isHeader
 }
+
+// IsInJournal reports whether the journal at path has a user. It changes nothing, so a node may be
+// using the file.
+func IsInJournal(path, name string) (exists bool, err error) {
+	format := Format()
+	format.IsEntry = func(line []byte) bool {
+		e, ok := parseEntry(line)
+		if ok && e.name() == name {
+			exists = e.isLive()
+		}
+		return ok
+	}
+	err = format.Check(path)
+	return exists, err
+}

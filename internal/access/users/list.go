@@ -30,6 +30,8 @@ var (
 	ErrOldNodes         = errors.New("a node of version 0.4 or earlier is running")
 	// ErrUnavailable means that a change has to be repeated. RocketMQ may have stored it anyway.
 	ErrUnavailable = errors.New("the users in RocketMQ are unavailable")
+	// ErrNotCurrent means that nothing was changed, because the node may have missed a change.
+	ErrNotCurrent = errors.New("a RocketMQ broker could not be read")
 	// ErrNotShared means that a deletion applies on this node, and will reach the others later.
 	ErrNotShared = errors.New("the deletion has not reached RocketMQ yet")
 )
@@ -62,6 +64,7 @@ type List struct {
 	cluster Cluster // nil on a standalone node
 	usage   usage
 	graces  graces
+	turns   turns
 	hashing *semaphore.Weighted
 	revoked atomic.Pointer[func(name string)]
 	sweeps  int // since the last one that tolerated no replaced lines
@@ -105,9 +108,7 @@ func (l *List) notify(name string) {
 func (l *List) changed(old, e entry) {
 	l.usage.replace(old, e)
 	l.watchGrace(e)
-	if old != "" {
-		l.notify(e.name())
-	}
+	l.notify(e.name()) // even a new user can end a password, if it overrides a password file
 }
 
 // Ready reports whether the node has the list. Until then, any user may exist or be revoked.

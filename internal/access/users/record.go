@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
 )
 
 // Record is a user or a tombstone in an export. It contains secrets. See fields for the versions.
@@ -48,7 +50,7 @@ func (r *Record) Validate() error {
 
 // Records returns all users and tombstones, including every change that has been acknowledged.
 func (l *List) Records(ctx context.Context) (iter.Seq[Record], error) {
-	if _, err := l.catchUp(ctx, false); err != nil {
+	if err := l.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	return func(yield func(Record) bool) {
@@ -81,7 +83,7 @@ func (l *List) MergeRecords(ctx context.Context, records []Record) (applied int,
 			entries = append(entries, e)
 		}
 	}
-	if err := l.store(ctx, entries); err != nil {
+	if err := l.store(ctx, entries, replica.Synced); err != nil {
 		return 0, err
 	}
 	return len(entries), nil

@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
 )
 
-// Changes take no lock. Two concurrent changes of a name are merged as if two nodes had made them,
-// so a deletion neither waits for a slow import nor is undone by it.
+// Two concurrent changes of a name are merged as if two nodes had made them, so a deletion neither
+// waits for a slow import nor is undone by it. See turns for the changes that do wait.
 
 // Set creates users or replaces their passwords. It stores nothing unless all changes are valid and
 // fit. They are durable when it returns.
@@ -24,10 +24,11 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 	if err := cmp.Or(err, l.checkChanges(slices.Values(changes))); err != nil {
 		return nil, err
 	}
-	drafts := make([]draft, len(changes))
-	for i, c := range changes {
-		drafts[i] = draft{Change: c, began: l.Get(c.Name)}
+	drafts, release, err := l.begin(ctx, changes)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	// Hashing can take a minute. The versions date from before it, so that changes in the meantime
 	// win, and no password that they have ended is kept.
 	now := l.opts.Now().UnixMilli()
@@ -45,10 +46,50 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 			entries = append(entries, e)
 		}
 	}
-	if err := l.store(ctx, entries); err != nil {
+	if err := l.store(ctx, entries, replica.Synced); err != nil {
 		return nil, err
 	}
+	l.confirmAdded(ctx, drafts, results)
 	return results, nil
+}
+
+// begin waits for the turn of the changes, and then reads their users.
+func (l *List) begin(ctx context.Context, changes []Change) (drafts []draft, release func(), err error) {
+	drafts = make([]draft, len(changes))
+	names, exclusive := make([]string, 0, len(changes)), false
+	for i, c := range changes {
+		drafts[i].Change = c
+		if c.UnlessExists && l.Get(c.Name).isLive() {
+			drafts[i].Outcome = Exists
+		} else {
+			names, exclusive = append(names, c.Name), exclusive || c.UnlessExists
+		}
+	}
+
+	release, err = l.turns.await(ctx, names, exclusive)
+	for i := range drafts {
+		d := &drafts[i]
+		d.began = l.Get(d.Name)
+		if d.UnlessExists && d.began.isLive() {
+			d.Outcome = Exists
+		}
+	}
+	return drafts, release, err
+}
+
+// confirmAdded withdraws the passwords of the added users that another node has created at the same
+// time, and whose entries have prevailed.
+func (l *List) confirmAdded(ctx context.Context, drafts []draft, results []Result) {
+	isAdded := func(d draft) bool { return d.UnlessExists && d.Outcome == Created }
+	if l.cluster == nil || !slices.ContainsFunc(drafts, isAdded) {
+		return
+	}
+	_, _ = l.catchUp(ctx, false) // the users are stored, so the caller needs the passwords anyway
+	for i, d := range drafts {
+		if hashes := l.Hashes(d.Name); isAdded(d) && hashes != nil && !slices.Contains(hashes, d.Hash) {
+			results[i] = Result{Outcome: Exists}
+		}
+	}
 }
 
 // Check returns the reason why Set would currently refuse any number of valid changes.
@@ -90,6 +131,12 @@ func (l *List) prepare(ctx context.Context, toAdd bool) (current bool, err error
 	return l.catchUp(ctx, toAdd)
 }
 
+// Refresh merges the changes that other nodes have acknowledged. Its errors wrap ErrUnavailable.
+func (l *List) Refresh(ctx context.Context) error {
+	_, err := l.catchUp(ctx, false)
+	return err
+}
+
 func (l *List) catchUp(ctx context.Context, toAdd bool) (current bool, err error) {
 	if l.cluster == nil {
 		return true, nil
@@ -103,7 +150,7 @@ func (l *List) catchUp(ctx context.Context, toAdd bool) (current bool, err error
 
 // store makes entries durable before it applies them. Otherwise a failed call would replace a
 // device's password with a generated one that nobody has seen.
-func (l *List) store(ctx context.Context, entries []entry) error {
+func (l *List) store(ctx context.Context, entries []entry, mode replica.Mode) error {
 	var more amount
 	for _, e := range entries {
 		more.add(l.growth(e), 1)
@@ -117,7 +164,7 @@ func (l *List) store(ctx context.Context, entries []entry) error {
 	case len(entries) == 0 || ctx.Err() != nil:
 		return ctx.Err()
 	case l.cluster == nil:
-		return l.Put(entries, replica.Synced)
+		return l.Put(entries, mode)
 	}
 	if err := l.cluster.Write(ctx, l.Notes(slices.Values(entries))); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)

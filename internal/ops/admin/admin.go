@@ -56,8 +56,11 @@ type Options struct {
 	Users *users.List
 	// AcceptsUsers reports whether a listener authenticates clients against Users.
 	AcceptsUsers func() bool
-	// ShadowOf names the file or the setting that also defines a user name, or returns "".
+	// ShadowOf names the file or the setting that now decides about a user name instead of a stored
+	// user, on at least one listener, or returns "".
 	ShadowOf func(name string) string
+	// RankOf says where a stored user with this name would decide, whether or not it exists.
+	RankOf func(name string) UserRank
 
 	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
 	Transfer Transfer

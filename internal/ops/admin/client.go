@@ -49,6 +49,8 @@ type Connection struct {
 	KeepAlive int       `json:"keepAlive" doc:"The keep-alive interval in seconds, or 0 if it is disabled."`
 	WillTopic string    `json:"willTopic,omitempty" doc:"The topic of the client's will. Absent if it has none."`
 
+	OldCredentials bool `json:"oldCredentials,omitempty" doc:"The client has logged in with a password that a rotation has replaced. It is disconnected when that password ends."`
+
 	Received       int64 `json:"received" doc:"Messages that the client has published on this connection."`
 	Sent           int64 `json:"sent" doc:"Messages sent to the client on this connection."`
 	Unacknowledged int   `json:"unacknowledged" doc:"QoS 1 and 2 messages that the client has not acknowledged yet."`
@@ -193,7 +195,7 @@ func connectionOf(s *session.State) *Connection {
 		Address: s.Peer.Addr.String(), Listener: s.Peer.Listener, Protocol: protocolName(s.Version),
 		Since: s.Connected, KeepAlive: int(s.KeepAlive / time.Second), WillTopic: s.Will,
 		Received: s.Received, Sent: s.Sent, Unacknowledged: s.Unacknowledged, Window: s.Window,
-		Full: s.Full, Behind: s.Behind, Lag: s.Lag,
+		Full: s.Full, Behind: s.Behind, Lag: s.Lag, OldCredentials: s.OldPassword,
 	}
 }
 

@@ -23,6 +23,7 @@ type ClientFilter struct {
 	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
 	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter. The ID of a node that has stopped is not an error."`
 	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
+	OldPassword  bool   `query:"oldPassword" doc:"Only connected clients that have logged in with a password that a rotation has replaced."`
 }
 
 // clientMatcher is a validated ClientFilter.
@@ -94,10 +95,10 @@ func (m *clientMatcher) selectNodes(c *Cluster) error {
 	return nil
 }
 
-// storeDecides reports whether the store knows enough to match a client. It has neither addresses
-// nor listeners, and has the subscriptions only of persistent sessions.
+// storeDecides reports whether the store knows enough to match a client. It has no addresses,
+// listeners or passwords, and has the subscriptions only of persistent sessions.
 func (m *clientMatcher) storeDecides(isPersistent bool) bool {
-	return m.Address == "" && m.Listener == "" && (m.Subscription == "" || isPersistent)
+	return m.Address == "" && m.Listener == "" && !m.OldPassword && (m.Subscription == "" || isPersistent)
 }
 
 func errInvalidClientQuery(parameter, value, hint string) error {
@@ -121,7 +122,7 @@ func (m *clientMatcher) matchOnline(c *session.Client) (s session.State, ok bool
 		return s, false
 	}
 	s, ok = c.State()
-	return s, ok && (m.State != "persistent" || s.Expiry != 0) &&
+	return s, ok && (m.State != "persistent" || s.Expiry != 0) && (!m.OldPassword || s.OldPassword) &&
 		allowsValue(m.User, s.Principal) && allowsValue(m.Listener, s.Peer.Listener) &&
 		(m.Address == "" || m.network.Contains(s.Peer.Addr.Addr().Unmap().WithZone(""))) &&
 		(m.Subscription == "" || slices.ContainsFunc(c.Filters(),

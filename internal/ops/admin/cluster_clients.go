@@ -24,6 +24,7 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 	}
 
 	var missing []MissingNode
+	mayMissRotations := q.OldPassword && c.local.opts.Users.Refresh(ctx) != nil
 	isStale := c.local.opts.IsLogCurrent != nil && !c.local.opts.IsLogCurrent()
 	mustSearch := isStale || l.nodesMatch() || l.nodesRank()
 	if mustSearch {
@@ -46,6 +47,10 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 	}
 
 	c.nameNodes(p.Clients, owners)
+	if mayMissRotations {
+		p.TotalIs = Minimum
+		p.Notes = append(p.Notes, "This node cannot read the list of users, so it may not know that a client's password is old.")
+	}
 	p.Coverage, p.Notes = c.coverageWithout(missing), append(p.Notes, l.describeGaps(missing)...)
 	if len(missing) > 0 && (isStale || l.nodesMatch()) {
 		p.TotalIs = Minimum
@@ -72,7 +77,7 @@ func (l *clientListing) searchNodes(ctx context.Context, after string) []Missing
 	limit := min(l.limit, max(minClientsPerNode, 2*l.limit/len(l.others)))
 	missing := l.askNodes(ctx, l.others, connectionQuery{
 		Search: l.Search, Persistent: l.State == "persistent", User: l.User, Address: l.Address, Listener: l.Listener,
-		Subscription: l.Subscription, Sort: l.order, After: after, Limit: limit,
+		Subscription: l.Subscription, Sort: l.order, After: after, Limit: limit, OldCredentials: l.OldPassword,
 	})
 	for _, n := range missing {
 		if l.nodesRank() && !slices.Contains(l.after.unrankedNodes, n.ID) {
@@ -185,6 +190,8 @@ func (l *clientListing) describeGaps(missing []MissingNode) (notes []string) {
 	case l.isNodeGone:
 		return []string{"No running node has the ID " + l.Node + "."}
 	case len(silent) == 0:
+	case l.OldPassword:
+		return []string{"The clients of " + labels(silent) + " are not listed, and may still use an old password."}
 	case !l.storeDecides(true):
 		return []string{"The clients of " + labels(silent) + " are not listed, because their addresses and listeners are unknown."}
 	case l.nodesMatch():

@@ -21,6 +21,8 @@ type connectionQuery struct {
 	Sort         string `json:"sort,omitempty"`
 	After        string `json:"after,omitempty"`
 	Limit        int    `json:"limit"`
+
+	OldCredentials bool `json:"oldCredentials,omitempty"` // ClientFilter.OldPassword
 }
 
 type connectionPage struct {
@@ -40,10 +42,16 @@ type rankedClient struct {
 
 var opConnections = remote[connectionQuery, connectionPage]{name: "connections", right: operator.View, run: (*Admin).findConnections}
 
-func (a *Admin) findConnections(_ context.Context, q connectionQuery) (found connectionPage, _ error) {
+func (a *Admin) findConnections(ctx context.Context, q connectionQuery) (found connectionPage, _ error) {
 	filter := ClientFilter{Search: q.Search, User: q.User, Address: q.Address, Listener: q.Listener, Subscription: q.Subscription}
 	if q.Persistent {
 		filter.State = "persistent"
+	}
+	if q.OldCredentials { // a node that has missed a rotation would find nobody
+		filter.OldPassword = true
+		if err := a.opts.Users.Refresh(ctx); err != nil {
+			return found, &Error{Kind: Unavailable, Title: "it cannot read the list of users"}
+		}
 	}
 	l, err := a.newClientListing(&ClientQuery{ClientFilter: filter, Sort: q.Sort, After: q.After, Limit: q.Limit})
 	if err != nil {

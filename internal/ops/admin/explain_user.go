@@ -36,7 +36,7 @@ func (e *explainer) checkUser(owner string) bool {
 		return true
 	}
 	return e.stop(fmt.Sprintf("the client's user %q was deleted %s", name, e.ago(u.Changed)),
-		"to enroll the device again, give it the password from rocketmqtt users set -- "+shellQuote(name))
+		"to enroll the device again, give it the password from rocketmqtt users add -- "+shellQuote(name))
 }
 
 // explainAbsentUser is the last check for a user who has no connection, and no client ID to check.

@@ -18,7 +18,10 @@ type User struct {
 	Changed          time.Time  `json:"changed" doc:"When the password was last set."`
 	OldPasswordUntil *time.Time `json:"oldPasswordUntil,omitempty" doc:"When the last of the previous passwords expires. Absent if only the current one is valid."`
 	ClientID         string     `json:"clientId,omitempty" doc:"The only client ID that the user may use, if an imported password file named one."`
-	ShadowedBy       string     `json:"shadowedBy,omitempty" doc:"The password file or setting that has the same name, and takes precedence."`
+	ShadowedBy       string     `json:"shadowedBy,omitempty" doc:"The password file or setting that has the same name, and takes precedence. If it does so only on some listeners, they follow in parentheses."`
+	Overrides        string     `json:"overrides,omitempty" doc:"The password file that has the same name, but has no effect because it comes later in login."`
+
+	OldPasswordClients *OldPasswordClients `json:"oldPasswordClients,omitempty" doc:"Present only for a single user with a valid old password, and only for roles that may view clients."`
 }
 
 // UserPage is one page of users.
@@ -32,8 +35,11 @@ type UserPage struct {
 // UserResult is the outcome of setting one user.
 type UserResult struct {
 	Username string `json:"username" doc:"The MQTT user name."`
-	Result   string `json:"result" enum:"created,replaced,unchanged" doc:"What happened. A user that already had this password is unchanged."`
+	Result   string `json:"result" enum:"created,replaced,unchanged,exists" doc:"What happened. A user that already had this password is unchanged. exists: POST /users/add has left the user alone."`
 	Password string `json:"password,omitempty" doc:"The password, if the broker generated it. It cannot be retrieved again."`
+
+	ShadowedBy string `json:"shadowedBy,omitempty" doc:"The password file or setting that decides about this name instead, on the listeners in parentheses or else on all."`
+	Overrides  string `json:"overrides,omitempty" doc:"The password file that has the same name, but has no effect because it comes later in login."`
 }
 
 // DeletedUsers is the outcome of deleting users.
@@ -43,7 +49,10 @@ type DeletedUsers struct {
 }
 
 func (a *Admin) userOf(u *users.User) User {
-	out := User{Username: u.Name, Changed: u.Changed.UTC(), ClientID: u.ClientID, ShadowedBy: a.opts.ShadowOf(u.Name)}
+	out := User{
+		Username: u.Name, Changed: u.Changed.UTC(), ClientID: u.ClientID,
+		ShadowedBy: a.opts.ShadowOf(u.Name), Overrides: a.opts.RankOf(u.Name).Overrides,
+	}
 	if !u.OldUntil.IsZero() {
 		out.OldPasswordUntil = new(u.OldUntil.UTC())
 	}
@@ -118,11 +127,8 @@ func (a *Admin) CheckUsers(changes []users.Change) error {
 		if err != nil {
 			return invalidUser(nameItem(c.Name, i, len(changes)), err)
 		}
-		if where := a.opts.ShadowOf(c.Name); where != "" {
-			return &Error{
-				Kind: Conflict, Title: "the name is already in use", Detail: nameItem(c.Name, i, len(changes)) + " is defined by " + where,
-				Hint: "nothing was changed; remove the name from there first, or choose another one",
-			}
+		if err := a.checkPrecedence(c, nameItem(c.Name, i, len(changes))); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -131,27 +137,55 @@ func (a *Admin) CheckUsers(changes []users.Change) error {
 // SetUsers creates users or replaces their passwords. If one change is invalid, none is applied.
 // Hashing a batch of chosen passwords can take minutes.
 func (a *Admin) SetUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
+	results, err := a.setUsers(ctx, changes)
+	a.audit(ctx, "set user", summarizeChanges(changes), err)
+	return results, err
+}
+
+// AddUsers is like SetUsers, but leaves alone the names that are in use. That includes the users of
+// a password file, whose devices a stored user could lock out.
+func (a *Admin) AddUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
+	for i := range changes {
+		changes[i].UnlessExists = true
+	}
+	results, err := a.setUsers(ctx, changes)
+	a.audit(ctx, "add user", summarizeChanges(changes), err)
+	return results, err
+}
+
+func summarizeChanges(changes []users.Change) string {
 	names := make([]string, len(changes))
 	for i := range changes {
 		names[i] = changes[i].Name
 	}
-
-	results, err := a.setUsers(ctx, changes)
-	a.audit(ctx, "set user", SummarizeUsers(names), err)
-	return results, err
+	return SummarizeUsers(names)
 }
 
 func (a *Admin) setUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
 	if err := a.CheckUsers(changes); err != nil {
 		return nil, err
 	}
-	results, err := a.opts.Users.Set(ctx, changes)
+	out := make([]UserResult, len(changes))
+	var stored []users.Change
+	for i, c := range changes {
+		if c.UnlessExists && a.isDefinedElsewhere(c.Name) {
+			out[i].Result = string(users.Exists)
+		} else {
+			stored = append(stored, c)
+		}
+	}
+	results, err := a.opts.Users.Set(ctx, stored)
 	if err != nil {
 		return nil, usersError(err)
 	}
-	out := make([]UserResult, len(results))
-	for i, r := range results {
-		out[i] = UserResult{Username: changes[i].Name, Result: string(r.Outcome), Password: r.Password}
+
+	for i, c := range changes {
+		r := &out[i]
+		if r.Result == "" {
+			r.Result, r.Password, r.Overrides = string(results[0].Outcome), results[0].Password, a.opts.RankOf(c.Name).Overrides
+			results = results[1:]
+		}
+		r.Username, r.ShadowedBy = c.Name, a.opts.ShadowOf(c.Name)
 	}
 	return out, nil
 }
@@ -176,20 +210,15 @@ func (a *Admin) DeleteUsersIfPresent(ctx context.Context, names []string) (Delet
 
 func (a *Admin) deleteUsers(ctx context.Context, names []string) (DeletedUsers, error) {
 	out := DeletedUsers{NotFound: []string{}}
-	var distinct, shadowed []string
-	seen := make(map[string]bool, len(names))
-	for i, name := range names {
-		if err := CheckUserName(name); err != nil {
-			return out, invalidUser(nameItem(name, i, len(names)), err)
-		}
-		if !seen[name] {
-			seen[name], distinct = true, append(distinct, name)
-		}
+	distinct, err := distinctUserNames(names)
+	if err != nil {
+		return out, err
 	}
 	found, err := a.opts.Users.Delete(ctx, distinct)
 	if err != nil {
 		return out, usersError(err)
 	}
+	var shadowed []string
 	for i, name := range distinct {
 		if found[i] {
 			out.Deleted++
@@ -209,6 +238,20 @@ func (a *Admin) deleteUsers(ctx context.Context, names []string) (DeletedUsers, 
 		}
 	}
 	return out, nil
+}
+
+// distinctUserNames checks the names of a request, and removes repetitions.
+func distinctUserNames(names []string) (distinct []string, _ error) {
+	seen := make(map[string]bool, len(names))
+	for i, name := range names {
+		if err := CheckUserName(name); err != nil {
+			return nil, invalidUser(nameItem(name, i, len(names)), err)
+		}
+		if !seen[name] {
+			seen[name], distinct = true, append(distinct, name)
+		}
+	}
+	return distinct, nil
 }
 
 // CheckUserName returns an error if no user can have this name.
@@ -286,12 +329,16 @@ func usersError(err error) error {
 		return problem(Conflict, "too many users",
 			"below a million users, raise memoryLimit; for more, use tokens, certificates or httpLoginUrl")
 	case errors.Is(err, users.ErrTooManyPasswords):
-		return problem(Conflict, "too many old passwords", "wait until one expires, or set the password without keeping the old ones")
+		return problem(Conflict, "too many old passwords",
+			"wait until one expires, or end them with rocketmqtt users end-old USER, which disconnects the clients that use them")
 	case errors.Is(err, users.ErrOldNodes):
 		return problem(Conflict, "a node of an older version is running", "upgrade all nodes first; until then, a ban locks a user out")
 	case errors.Is(err, users.ErrNotShared):
 		return problem(Unavailable, "the change has only been applied on this node so far",
 			"the change is saved, and will reach the other nodes when RocketMQ is available again")
+	case errors.Is(err, users.ErrNotCurrent):
+		return problem(Unavailable, "the list of users may be out of date",
+			"nothing was changed; try again when all brokers are available, or delete a user whose password has leaked")
 	case errors.Is(err, users.ErrUnavailable):
 		return problem(Unavailable, "the list of users is unavailable", "the change may or may not have been applied; "+readUsersRemedy)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):

@@ -30,7 +30,9 @@ func (a *Admin) importUsers(ctx context.Context, in io.Reader, progress func(tra
 	if err := a.checkUsersAccepted(); err != nil {
 		return nil, err
 	}
-	report, err := a.opts.Transfer.ImportUsers(ctx, in, transfer.UsersOptions{ShadowOf: a.opts.ShadowOf, Progress: progress})
+	report, err := a.opts.Transfer.ImportUsers(ctx, in, transfer.UsersOptions{
+		ShadowOf: a.opts.ShadowOf, OverriddenBy: func(name string) string { return a.opts.RankOf(name).Overrides }, Progress: progress,
+	})
 	if err == nil {
 		return report, nil
 	}

@@ -191,7 +191,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 		s.request(http.MethodPost, "/users", "", `[{"username":"a"},{"username":"b"}]`)
 		query := map[string]string{
-			"GET /user": "?username=a", "DELETE /users": "?username=b",
+			"GET /user": "?username=a", "DELETE /users": "?username=b", "GET /users/in-use": "?username=a",
 			"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 			"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
 			"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
@@ -200,6 +200,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 		body := map[string]string{
 			"POST /users":             `{"username":"c"}`,
+			"POST /users/add":         `{"username":"a"}`,
+			"POST /users/end-old":     `{"usernames":["a"]}`,
 			"POST /users/delete":      `{"usernames":["d"]}`,
 			"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
 			"POST /log-level":         `{}`,

@@ -33,6 +33,8 @@ func auditCases() map[string]auditCase {
 		"POST /rewind":            {`{"kind":"session","name":"c","to":"1h"}`, "rewind", `session "c" to "1h"`, "nothing to rewind"},
 		"POST /sessions/delete":   {`{"sessions":[{"id":"a"},{"id":"b"}]}`, "delete sessions", `0 of 2, from "a" to "b"`, "done"},
 		"POST /users":             {`[{"username":"a"},{"username":"b"}]`, "set user", `2 users: "a", "b"`, "done"},
+		"POST /users/add":         {`{"username":"v2"}`, "add user", "v2", "done"},
+		"POST /users/end-old":     {`{"usernames":["a"]}`, "end old passwords", "a", "done"},
 		"POST /users/delete":      {`{"usernames":["v"]}`, "delete user", "v", "done"},
 		"POST /users/import":      {"", "import users", "a file", noTransfer},
 

@@ -32,7 +32,7 @@ type userResults struct {
 	Users []admin.UserResult `json:"users" doc:"The results, in the order of the request."`
 }
 
-// UserNames is the request to delete users.
+// UserNames is the request to delete users, or to end their old passwords.
 type UserNames struct {
 	Usernames []string `json:"usernames" nullable:"false" maxItems:"10000" doc:"The names of the users."`
 }
@@ -71,10 +71,38 @@ func (api *API) userRoutes() {
 		right: operator.ViewUsers, method: http.MethodGet, path: "/user",
 		summary: "Get one MQTT user",
 		errors:  causes{notFound: "There is no such user.", unavailable: noUsers},
-	}, func(_ context.Context, in *one) (admin.User, error) {
-		return api.admin.User(in.Username)
+	}, func(ctx context.Context, in *one) (admin.User, error) {
+		return api.admin.Cluster().User(ctx, in.Username)
 	})
-	api.setUsersRoute()
+	route(api, operation{
+		scope: shared,
+		right: operator.ViewUsers, method: http.MethodGet, path: "/users/in-use",
+		summary: "Count the names whose passwords POST /users would replace",
+		errors:  causes{invalid: badName, unavailable: noUsers},
+	}, func(_ context.Context, in *usersQuery) (admin.UsersInUse, error) {
+		return api.admin.CountUsersInUse(in.Usernames)
+	})
+
+	// Adding has its own route, so that a node that does not know it cannot replace a password.
+	api.setUsersRoute("/users/add", api.admin.AddUsers,
+		"Create an MQTT user unless the name is in use, or do so for an array of up to 10,000 users",
+		"No listener accepts stored users, an old node is running, or there are too many users.")
+	api.setUsersRoute("/users", api.admin.SetUsers,
+		"Create an MQTT user or replace its password, or do so for an array of up to 10,000 users",
+		"No listener accepts stored users, a password file decides about the name, an old node is running, "+
+			"or there are too many users or old passwords.")
+	route(api, operation{
+		scope: shared,
+		right: operator.Provision, method: http.MethodPost, path: "/users/end-old",
+		summary: "End the old passwords of up to 10,000 MQTT users, and disconnect the clients that use them",
+		body:    userBody(users.MaxBatch + 1), timeout: actionTimeout,
+		errors: causes{
+			invalid: badName, conflict: "An old node is running.",
+			unavailable: "The store or one of RocketMQ's brokers is unavailable. It is safe to repeat the request.",
+		},
+	}, func(ctx context.Context, in *request[UserNames]) (admin.EndedPasswords, error) {
+		return api.admin.EndOldPasswords(ctx, in.Body.Usernames)
+	})
 
 	route(api, operation{
 		scope: shared,
@@ -107,7 +135,10 @@ func (in *rawRequest) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-func (api *API) setUsersRoute() {
+// usersSetter is Admin.SetUsers or Admin.AddUsers.
+type usersSetter func(context.Context, []users.Change) ([]admin.UserResult, error)
+
+func (api *API) setUsersRoute(path string, set usersSetter, summary, conflicts string) {
 	document := api.huma.OpenAPI()
 	schema := func(v any) *huma.Schema { return document.Components.Schemas.Schema(reflect.TypeOf(v), true, "") }
 	oneOf := func(choices ...*huma.Schema) map[string]*huma.MediaType {
@@ -115,13 +146,12 @@ func (api *API) setUsersRoute() {
 	}
 	op := api.newOperation(operation{
 		scope: shared,
-		right: operator.Provision, method: http.MethodPost, path: "/users",
-		summary: "Create an MQTT user or replace its password, or do so for an array of up to 10,000 users",
+		right: operator.Provision, method: http.MethodPost, path: path,
+		summary: summary,
 		body:    userBody(maxNewUserValues), timeout: actionTimeout,
 		errors: causes{
-			invalid: "A name or a password is invalid, or a name appears twice.",
-			conflict: "No listener accepts stored users, a password file has the name, an old node is running, " +
-				"or there are too many users or old passwords.",
+			invalid:     "A name or a password is invalid, or a name appears twice.",
+			conflict:    conflicts,
 			unavailable: "The store is unavailable, and the change may or may not have been applied.",
 		},
 	})
@@ -129,12 +159,12 @@ func (api *API) setUsersRoute() {
 		Description: "One result for an object, and a list for an array.",
 		Content:     oneOf(schema(admin.UserResult{}), schema(userResults{})),
 	}
-	register(api, op, api.setUsers)
+	register(api, op, func(ctx context.Context, in *rawRequest) (any, error) { return api.setUsers(ctx, in, set) })
 	batch := &huma.Schema{Type: huma.TypeArray, Items: schema(NewUser{}), MaxItems: new(users.MaxBatch)}
 	document.Paths[op.Path].Post.RequestBody = &huma.RequestBody{Required: true, Content: oneOf(schema(NewUser{}), batch)}
 }
 
-func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
+func (api *API) setUsers(ctx context.Context, in *rawRequest, set usersSetter) (any, error) {
 	changes, isArray, problem := api.readUsers(in.w, in.r)
 	if problem != nil {
 		return nil, problem
@@ -151,7 +181,7 @@ func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
 		return nil, busy(in.w, "no room for another pending request")
 	}
 	defer budget.Release(size)
-	results, err := api.admin.SetUsers(ctx, changes)
+	results, err := set(ctx, changes)
 	if err != nil {
 		return nil, err
 	}

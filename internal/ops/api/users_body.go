@@ -24,7 +24,7 @@ type NewUser struct {
 	Username       string `json:"username,omitempty" minLength:"1" doc:"The MQTT user name: up to 256 bytes, without control characters. Either this or user_id is required."`
 	UserID         string `json:"user_id,omitempty" minLength:"1" doc:"EMQX's name for username."`
 	Password       string `json:"password,omitempty" minLength:"1" doc:"If this field is absent, the broker generates a password and returns it once."`
-	KeepOldSeconds uint32 `json:"keepOldSeconds,omitempty" doc:"How long the previous password remains valid. With 0, it ends at once, and so do its connections."`
+	KeepOldSeconds uint32 `json:"keepOldSeconds,omitempty" doc:"How long the previous password remains valid. With 0, it ends at once, and so do its connections. It has no effect on a new user."`
 	IsSuperuser    bool   `json:"is_superuser,omitempty" doc:"Accepted for programs that were written for EMQX. It must be false."`
 }
 

@@ -47,6 +47,7 @@ func TestEveryFormIsAudited(t *testing.T) {
 			"/delayed/cancel":    {"id=7", "cancel delayed message", "7"},
 			"/retained/clear":    {"filter=a&expect=2", "clear retained messages", "a (2)"},
 			"/users/set":         {"username=u&revision=" + b.node.Admin().UserRevision("u"), "set user", "u"},
+			"/users/end-old":     {"username=u", "end old passwords", "u"},
 			"/users/delete":      {"username=v", "delete user", "v"},
 		}
 		paths := findForms(t)

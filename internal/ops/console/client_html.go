@@ -73,6 +73,7 @@ func connectionFacts(c *admin.Connection) node {
 	return group(
 		when(hasPort(c.Address), fact("Address", c.Address)),
 		fact("Connected", timestamp(c.Since), ", ", age(c.Since)),
+		when(c.OldCredentials, fact("Password", "old; the client is disconnected when it ends")),
 		fact("Protocol", c.Protocol, ", ", c.Listener),
 		fact("Keep-alive", either(c.KeepAlive != 0, seconds(float64(c.KeepAlive)), "none")),
 		fact("Messages in", count(c.Received)),

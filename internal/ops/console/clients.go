@@ -33,6 +33,7 @@ func (c *Console) clients(r *http.Request) (page, error) {
 		ClientFilter: admin.ClientFilter{
 			Search: q.Get("search"), State: q.Get("state"), User: q.Get("user"), Address: strings.TrimSpace(q.Get("address")),
 			Listener: q.Get("listener"), Node: q.Get("node"), Subscription: q.Get("subscription"),
+			OldPassword: q.Get("oldPassword") == "true",
 		},
 		Sort: cmp.Or(q.Get("sort"), admin.SortByID), After: q.Get("after"), Limit: pageRows,
 	}}
@@ -49,7 +50,7 @@ func (p *clientsPage) IsFiltered() bool { return p.ClientFilter != admin.ClientF
 
 // HasMoreFilters reports whether one of the less common filters is set.
 func (p *clientsPage) HasMoreFilters() bool {
-	return p.User+p.Address+p.Listener+p.Node+p.Subscription != ""
+	return p.User+p.Address+p.Listener+p.Node+p.Subscription != "" || p.OldPassword
 }
 
 // Link returns the address of this list with one parameter changed. Any change but that of the

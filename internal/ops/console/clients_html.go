@@ -45,6 +45,7 @@ func (p *clientsPage) filters() node {
 				textField("Address or network", "address", p.Address, "10.0.0.0/8", name),
 				textField("Subscribed to", "subscription", p.Subscription, "fleet/7/set", name),
 				textField("Listener", "listener", p.Listener, "tls", name),
+				dropDown("Password", "oldPassword", either(p.OldPassword, "true", ""), []option{{"", "any"}, {"true", "old"}}),
 				p.Nodes.field())))
 }
 

@@ -46,6 +46,8 @@ var notes = map[string]string{
 	"user-created":   "The user was added.",
 	"user-replaced":  "The password was replaced.",
 	"user-unchanged": "The user already has this password, so nothing was changed.",
+	"user-exists":    "The user already exists, so nothing was changed.",
+	"user-old-ended": "The old passwords have ended.",
 	"user-deleted":   "The user was deleted.",
 }
 

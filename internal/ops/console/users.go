@@ -17,6 +17,8 @@ func (c *Console) handleUsers() {
 	c.handle("GET /users", operator.ViewUsers, c.users)
 	c.handle("GET /users/set", operator.Provision, c.confirmSetUser)
 	c.handle("POST /users/set", operator.Provision, c.setUser)
+	c.handle("GET /users/end-old", operator.Provision, c.confirmEndOld)
+	c.handle("POST /users/end-old", operator.Provision, c.endOld)
 	c.handle("GET /users/delete", operator.Provision, c.confirmDeleteUser)
 	c.handle("POST /users/delete", operator.Provision, c.deleteUser)
 }
@@ -42,8 +44,11 @@ type setUserPage struct {
 func (c *Console) confirmSetUser(r *http.Request) (page, error) {
 	name := r.FormValue("username")
 	revision := c.Admin.UserRevision(name)
-	_, err := c.Admin.User(name)
-	return &setUserPage{Name: name, Revision: revision, Exists: err == nil}, c.Admin.CheckUsers([]users.Change{{Name: name}})
+	if err := c.Admin.CheckUsers([]users.Change{{Name: name}}); err != nil {
+		return nil, err
+	}
+	found, err := c.Admin.CountUsersInUse([]string{name})
+	return &setUserPage{Name: name, Revision: revision, Exists: found.InUse > 0}, err
 }
 
 // passwordPage shows a generated password.
@@ -65,7 +70,11 @@ func (c *Console) setUser(r *http.Request) (page, error) {
 		return nil, &admin.Error{Kind: admin.Invalid, Title: "invalid duration", Hint: "choose how long the old password remains valid"}
 	}
 	change := users.Change{Name: name, Password: r.PostFormValue("password"), KeepOld: time.Duration(seconds) * time.Second}
-	results, err := c.Admin.SetUsers(r.Context(), []users.Change{change})
+	set := c.Admin.SetUsers
+	if r.FormValue("add") != "" { // another node may know the user already
+		set = c.Admin.AddUsers
+	}
+	results, err := set(r.Context(), []users.Change{change})
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +82,21 @@ func (c *Console) setUser(r *http.Request) (page, error) {
 		return nil, &redirect{address(usersPath, "search", name, "note", "user-"+results[0].Result)}
 	}
 	return (*passwordPage)(&results[0]), nil
+}
+
+type endOldPage struct{ admin.User }
+
+func (c *Console) confirmEndOld(r *http.Request) (page, error) {
+	u, err := c.Admin.Cluster().User(r.Context(), r.FormValue("username"))
+	return &endOldPage{u}, err
+}
+
+func (c *Console) endOld(r *http.Request) (page, error) {
+	name := r.FormValue("username")
+	if _, err := c.Admin.EndOldPasswords(r.Context(), []string{name}); err != nil {
+		return nil, err
+	}
+	return nil, &redirect{address(usersPath, "search", name, "note", "user-old-ended")}
 }
 
 type deleteUserPage struct{ Name string }

@@ -32,9 +32,12 @@ func (p *usersPage) render(bool) content {
 func (p *usersPage) row(u *admin.User) node {
 	name := either(p.Role.May(operator.View), el("a.name", href("/clients", "user", u.Username), u.Username), el("span.name", u.Username))
 	return el("tr",
-		cell("User", el("span", name, small("only with the client ID ", u.ClientID), small("shadowed by ", u.ShadowedBy))),
+		cell("User", el("span", name, small("only with the client ID ", u.ClientID), small("shadowed by ", u.ShadowedBy),
+			small("overrides ", u.Overrides))),
 		cell("Password set", timestamp(u.Changed)),
-		cell("Old password valid until", timestampOr(u.OldPasswordUntil, "")),
+		cell("Old password valid until", when(u.OldPasswordUntil != nil, el("span", timestampOr(u.OldPasswordUntil, ""),
+			when(p.Role.May(operator.View), " · ", el("a", href("/clients", "user", u.Username, "oldPassword", "true"), "Who uses it?")),
+			when(p.Role.May(operator.Provision), " · ", el("a", href("/users/end-old", "username", u.Username), "End now…"))))),
 		when(p.Role.May(operator.Provision), el("td.n", el("span",
 			el("a", href("/users/set", "username", u.Username), "Rotate…"), " · ",
 			el("a", href("/users/delete", "username", u.Username), "Delete…")))))
@@ -47,7 +50,7 @@ var keepOldDurations = []option{
 func (p *setUserPage) render(bool) content {
 	title := either(p.Exists, "Rotate this user's password?", "Add this user?")
 	return content{title: title, menu: usersPath, body: el("form.health.look.question",
-		postTo(address("/users/set", "username", p.Name, "revision", p.Revision)),
+		postTo(address("/users/set", "username", p.Name, "revision", p.Revision, "add", either(p.Exists, "", "true"))),
 		el("h1", title), el("p.name.subject", p.Name),
 		when(p.Exists, el("p", "The user already exists. Clients that use the old password are disconnected when it ends.")),
 		el("div.bar",
@@ -66,6 +69,18 @@ func (p *passwordPage) render(bool) content {
 		el("dl.facts.credentials", fact("User", el("span.name", p.Username)), fact("Password", el("span#password.name", p.Password))),
 		el("div.confirm", el("a.button", href(usersPath), "Back to the users")),
 	)}
+}
+
+func (p *endOldPage) render(bool) content {
+	q := question{
+		Title: "End this user's old passwords?", Name: p.Username, Button: "End old passwords", Back: usersPath,
+		Action: address("/users/end-old", "username", p.Username),
+		Text:   "Devices that still use one are disconnected and locked out. The current password stays valid.",
+	}
+	if old := p.OldPasswordClients; old != nil && old.Count > 0 {
+		q.Text += " This affects at least " + termtext.Plural(old.Count, "connected client") + "."
+	}
+	return q.render(true) // only those who may end passwords can open the page
 }
 
 func (p *deleteUserPage) render(bool) content {

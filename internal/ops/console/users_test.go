@@ -98,3 +98,20 @@ func TestViewerCannotChangeUsers(t *testing.T) {
 		}
 	})
 }
+
+func TestEndOldPasswords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, true)
+		b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}})
+		for range 2 {
+			b.post(b.formOn("/users/set?username=pump"), url.Values{"keep": {"3600"}})
+		}
+		const link = "/users/end-old?username=pump"
+		if _, _, page := b.get("/users"); !strings.Contains(page, link) || strings.Contains(page, "oldPassword=") {
+			t.Errorf("during the rotation: %s", page)
+		}
+		if _, _, page := b.post(b.formOn(link), nil); !strings.Contains(page, "have ended") || strings.Contains(page, link) {
+			t.Errorf("after the rotation: %s", page)
+		}
+	})
+}

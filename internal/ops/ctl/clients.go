@@ -34,11 +34,12 @@ func (f *clientFilters) pages(more ...string) pages {
 
 type clientsList struct {
 	clientFilters
-	State    string `enum:"all,connected,online,elsewhere,offline" default:"all" help:"Only clients that are connected (to any node), online (on this node), elsewhere or offline."`
-	Address  string `placeholder:"IP[/BITS]" help:"Only connections from this address or network."`
-	Listener string `placeholder:"NAME" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
-	Node     string `placeholder:"NAME" help:"Only clients on the node with this name or ID; see rocketmqtt nodes."`
-	Sort     string `enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" help:"Sort by id, lag, unacknowledged, received, sent, traffic, newest or oldest."`
+	State       string `enum:"all,connected,online,elsewhere,offline" default:"all" help:"Only clients that are connected (to any node), online (on this node), elsewhere or offline."`
+	Address     string `placeholder:"IP[/BITS]" help:"Only connections from this address or network."`
+	Listener    string `placeholder:"NAME" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
+	Node        string `placeholder:"NAME" help:"Only clients on the node with this name or ID; see rocketmqtt nodes."`
+	OldPassword bool   `help:"Only connections with a password that a rotation has replaced."`
+	Sort        string `enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" help:"Sort by id, lag, unacknowledged, received, sent, traffic, newest or oldest."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -50,7 +51,10 @@ func (*clientsList) Help() string {
 // Execute implements Command.
 func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 	list := c.pages("state", when(c.State != "all", c.State), "sort", when(c.Sort != "id", c.Sort),
-		"address", c.Address, "listener", c.Listener, "node", when(c.Node != admin.AllNodes, c.Node))
+		"address", c.Address, "listener", c.Listener, "node", when(c.Node != admin.AllNodes, c.Node),
+		"oldPassword", when(c.OldPassword, "true"))
+	empty := "No clients" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found." +
+		when(c.OldPassword, " Offline devices may still have an old password.")
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE ADDRESS LISTENER AGE IN OUT UNACKED LAG", func(c *admin.ClientEntry) []string {
 		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, clientNode(c)}
 		if n := c.Connection; n != nil {
@@ -58,7 +62,7 @@ func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 				number(n.Unacknowledged), number(n.Lag))
 		}
 		return append(row, make([]string, 7)...)
-	}, "No clients" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, list)
+	}, empty}.printPages(ctx, e, list)
 }
 
 // stateName prefers the state of a session's bridge or webhook, unless that works.
@@ -90,6 +94,7 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 	d.add("Node", client.Node().Label())
 	d.add("User", client.User)
 	if n := client.Connection; n != nil {
+		d.add("Password", when(n.OldCredentials, "old; the client is disconnected when it ends"))
 		d.addf("Connection", "%s from %s on %s", n.Protocol, n.Address, n.Listener)
 		d.addf("Connected", "%s (%s ago)", timestamp(&n.Since), age(&n.Since))
 		d.addf("Keep alive", "%d s", n.KeepAlive)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -18,7 +17,9 @@ import (
 type Users struct {
 	List   usersList   `cmd:"" default:"withargs" aliases:"ls" help:"List the MQTT users that the broker stores (the default)."`
 	Show   usersShow   `cmd:"" aliases:"get" help:"Show one user."`
-	Set    usersSet    `cmd:"" help:"Create users or replace their passwords, and print the generated passwords once."`
+	Add    usersAdd    `cmd:"" help:"Create users, and print their generated passwords once. Existing users stay as they are."`
+	Set    usersSet    `cmd:"" help:"Replace the passwords of users, or create them, and print the generated passwords once."`
+	EndOld usersEndOld `cmd:"" help:"End the passwords that --keep-old has kept, and disconnect the clients that use them."`
 	Delete usersDelete `cmd:"" aliases:"rm" help:"Delete users on all nodes, and disconnect their clients."`
 	Import usersImport `cmd:"" help:"Import users from a mosquitto password file, or from CSV or JSON."`
 }
@@ -27,6 +28,9 @@ type Users struct {
 // name has to be escaped.
 const userBatch = 2000
 
+// userPage is the largest page of the list of users.
+const userPage = 10_000
+
 type usersList struct {
 	limited
 	Search string `arg:"" optional:"" help:"Only users whose name contains this text."`
@@ -34,7 +38,7 @@ type usersList struct {
 
 // Execute implements Command.
 func (c *usersList) Execute(ctx context.Context, e *Env) error {
-	list := pages{path: "/users", query: params("search", c.Search), field: "users", size: 10_000, limit: c.Limit}
+	list := pages{path: "/users", query: params("search", c.Search), field: "users", size: userPage, limit: c.Limit}
 	return view[admin.User]{"USER CHANGED OLD-PASSWORD-UNTIL SHADOWED-BY", func(u *admin.User) []string {
 		return []string{u.Username, timestamp(&u.Changed), timestamp(u.OldPasswordUntil), u.ShadowedBy}
 	}, "No users" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, list)
@@ -54,103 +58,16 @@ func (c *usersShow) Execute(ctx context.Context, e *Env) error {
 	d.add("User", u.Username)
 	d.add("Changed", timestamp(&u.Changed))
 	d.add("Old password until", timestamp(u.OldPasswordUntil))
+	if old := u.OldPasswordClients; old != nil {
+		d.add("Old password used by", termtext.Plural(old.Count, "connected client"))
+		if old.Coverage != nil && old.Coverage.Note != "" {
+			defer e.notes([]string{old.Coverage.Note})
+		}
+	}
 	d.add("Client ID", u.ClientID)
 	d.add("Shadowed by", u.ShadowedBy)
+	d.add("Overrides", u.Overrides)
 	return e.describe(found, d)
-}
-
-type usersSet struct {
-	userNames
-	AskPassword bool     `aliases:"password-stdin" help:"Prompt for one user's password, or read it from standard input. Default: generate it."`
-	KeepOld     Duration `placeholder:"TIME" help:"Keep the previous password valid for this long, such as 7d. Default: end it and its connections at once."`
-}
-
-// Help returns the text that is printed after the usage line.
-func (*usersSet) Help() string {
-	return "Give one name, or use --file for several. For each generated password, the output has a line with " +
-		"the name, a tab and the password. With --json, it has one object per line."
-}
-
-// Execute implements Command.
-func (c *usersSet) Execute(ctx context.Context, e *Env) error {
-	if c.AskPassword && (len(c.Names) != 1 || c.File != "") {
-		return UsageError("--ask-password needs exactly one name\nrocketmqtt users import reads a file of names and passwords")
-	}
-	if len(c.Names) > 1 { // the second one may be meant as the password
-		return UsageError("users set takes one name\nuse --ask-password to choose its password, or --file for several names")
-	}
-	names, err := c.read(e)
-	password := ""
-	if err == nil && c.AskPassword {
-		password, err = e.ReadPassword()
-	}
-	if err != nil {
-		return err
-	}
-	done, counts := 0, map[string]int{}
-	for batch := range slices.Chunk(names, userBatch) {
-		results, err := c.send(ctx, e, batch, password)
-		if err == nil {
-			err = printPasswords(e, results)
-		}
-		if err != nil {
-			if done > 0 {
-				e.note("The first %s were set, and their passwords are valid. Keep the output, and continue from %q.",
-					termtext.Plural(done, "user"), batch[0])
-			}
-			return err
-		}
-		for _, r := range results {
-			counts[r.value.Result]++
-		}
-		done += len(batch)
-	}
-	e.note("%s created, %s replaced, %s unchanged", number(counts["created"]), number(counts["replaced"]), number(counts["unchanged"]))
-	return nil
-}
-
-func (c *usersSet) send(ctx context.Context, e *Env, names []string, password string) ([]object[admin.UserResult], error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	keepOld, err := c.KeepOld.seconds("--keep-old")
-	if err != nil {
-		return nil, err
-	}
-
-	body := make([]api.NewUser, len(names))
-	for i, name := range names {
-		body[i] = api.NewUser{Username: name, Password: password, KeepOldSeconds: keepOld}
-	}
-	var response struct{ Users []object[admin.UserResult] }
-	// Ctrl-C waits for the response, because it holds the only copy of the passwords.
-	err = e.API.Post(context.WithoutCancel(ctx), "/users", body, &response)
-	return response.Users, err
-}
-
-// printPasswords prints complete lines, so that the output is usable even if a later batch fails.
-// A name cannot contain a tab or a line break, so a script gets it unescaped.
-func printPasswords(e *Env, results []object[admin.UserResult]) error {
-	var b strings.Builder
-	for _, r := range results {
-		switch u := r.value; {
-		case e.JSON:
-			text, err := encodeJSON(r)
-			if err != nil {
-				return err
-			}
-			b.WriteString(text + "\n")
-		case u.Password == "":
-		case e.Terminal:
-			b.WriteString(visible(u.Username) + "\t" + visible(u.Password) + "\n")
-		default:
-			b.WriteString(u.Username + "\t" + u.Password + "\n")
-		}
-	}
-	if err := e.write(b.String()); err != nil {
-		return fmt.Errorf("the new passwords of %s could not be printed: %w\nset them again", termtext.Plural(len(results), "user"), err)
-	}
-	return nil
 }
 
 type usersDelete struct {

@@ -87,8 +87,9 @@ func printUserWarnings(e *Env, w *transfer.UserWarnings) {
 			e.note("warning: %s (%s): %s", termtext.Plural(about.Count, "user"), names, text)
 		}
 	}
-	warn(w.Revoked, "revoked earlier, and therefore skipped; rocketmqtt users set enrolls a user again")
+	warn(w.Revoked, "revoked earlier, and therefore skipped; rocketmqtt users add enrolls a user again")
 	warn(w.Shadowed, "shadowed by "+w.ShadowedBy+", which decides about a login until you remove the name there")
+	warn(w.Overriding, "the stored user now decides instead of "+w.Overrides+"; change the password with rocketmqtt users set, not passwd")
 	warn(w.Superusers, "is_superuser has no effect here; grant the topics in aclFile")
 	if len(w.IgnoredColumns) > 0 {
 		e.note("ignored columns: %s", strings.Join(w.IgnoredColumns, ", "))

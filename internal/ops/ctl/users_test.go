@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func (n *node) expectUsers(want int) {
@@ -65,6 +68,10 @@ func TestUsersRefusesMistakes(t *testing.T) {
 		{"set -f -", "a:$7$101$s3cret\n", "users import"},
 		{"set -f -", "username,password\na,s3cret\n", "users import"},
 		{"set -f -", "a \n", "space"},
+		{"add a s3cret", "", "users add takes one name"},
+		{"end-old", "", "--all"},
+		{"end-old a --all", "", "either"},
+		{"end-old a", "", "--yes"},
 		{"delete a", "", "--yes"},
 		{"delete -f -", "a\nb\n", "--yes"},
 	} {
@@ -105,5 +112,59 @@ func TestUsersAfterAFailedBatch(t *testing.T) {
 	n.expectUsers(0)
 	if err := n.execute(t.Context(), e, "users", "delete", "-y", "1", "2"); !errors.Is(err, ctl.ExitStatus(1)) {
 		t.Errorf("deleting unknown users: %v", err)
+	}
+}
+
+func TestAddPrintsOnlyNewUsers(t *testing.T) {
+	n := start(t, admintest.Options{})
+	n.output(ctl.Env{Stdin: strings.NewReader("a\nb\n")}, "users", "add", "-f", "-")
+	before := n.Admin().UserRevision("a")
+	var out, remarks strings.Builder
+	e := ctl.Env{Stdin: strings.NewReader("a\nnew\nb\n"), Stdout: &out, Stderr: &remarks}
+	testutil.Must(t, n.execute(t.Context(), e, "users", "add", "-f", "-"))
+	if !strings.HasPrefix(out.String(), "new\t") || strings.Count(out.String(), "\n") != 1 ||
+		!strings.Contains(remarks.String(), "1 created, 2 already existed") || n.Admin().UserRevision("a") != before {
+		t.Errorf("%s%s", &out, &remarks)
+	}
+	if got := n.output(ctl.Env{JSON: true}, "users", "add", "a"); got != `{"username":"a","result":"exists"}`+"\n" {
+		t.Error(got)
+	}
+}
+
+func TestSetAsksOnlyOnTerminal(t *testing.T) {
+	n, file := start(t, admintest.Options{}), filepath.Join(t.TempDir(), "names")
+	var fleet strings.Builder
+	for i := range 1000 { // more than fit into one URL
+		fmt.Fprintf(&fleet, "meter+%d\n", i)
+	}
+	n.output(ctl.Env{Stdin: strings.NewReader(fleet.String())}, "users", "add", "-f", "-")
+	for i, c := range []struct {
+		names, args, typed string
+		asks, replaces     bool
+	}{
+		{fleet.String(), "-f " + file, "n", true, false},
+		{fleet.String(), "-f " + file, "y", true, true},
+		{fleet.String(), "-f " + file + " --keep-old 1h", "\n", true, false},
+		{fleet.String(), "-f " + file + " --yes", "n", false, true},
+		{fleet.String(), "-f " + file, "", false, true},
+		{fleet.String(), "-f -", "n", true, false},
+		{fleet.String(), "-f -", "y", true, true},
+		{fleet.String(), "-f -", "", false, true},
+		{"meter+0\nnew\n", "-f " + file, "n", false, true},
+	} {
+		testutil.Must(t, os.WriteFile(file, []byte(c.names), 0o600))
+		var remarks strings.Builder
+		e := ctl.Env{Stdin: strings.NewReader(c.names), Stdout: io.Discard, Stderr: &remarks}
+		if c.typed != "" && c.args == "-f -" {
+			e.OpenTerminal = func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(c.typed)), nil }
+		} else if c.typed != "" {
+			e.Stdin, e.Interactive = strings.NewReader(c.typed), true
+		}
+		before := n.Admin().UserRevision("meter+0")
+		err := n.execute(t.Context(), e, append([]string{"users", "set"}, strings.Fields(c.args)...)...)
+		replaced := n.Admin().UserRevision("meter+0") != before
+		if strings.Contains(remarks.String(), "1,000 existing users") != c.asks || replaced != c.replaces || (err == nil) != c.replaces {
+			t.Errorf("row %d: replaced=%t, %v: %s", i, replaced, err, &remarks)
+		}
 	}
 }

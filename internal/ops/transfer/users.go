@@ -107,7 +107,7 @@ func (im *importer) mergeUsers(ctx context.Context) (err error) {
 	kept := len(im.users) + len(im.tombstones) - applied - revocations
 	for i := range im.users {
 		if u, _ := im.Users.Find(im.users[i].Name); u.Revoked {
-			im.leaveOut(aUser, u.Name, "it has been deleted on this broker; rocketmqtt users set enrolls it again")
+			im.leaveOut(aUser, u.Name, "it has been deleted on this broker; rocketmqtt users add enrolls it again")
 			kept--
 		}
 	}

@@ -38,7 +38,9 @@ type UserWarnings struct {
 	Revoked        UserNames `json:"revoked,omitzero"`    // skipped
 	Shadowed       UserNames `json:"shadowed,omitzero"`   // stored, but ShadowedBy decides
 	Superusers     UserNames `json:"superusers,omitzero"` // stored as ordinary users
+	Overriding     UserNames `json:"overriding,omitzero"` // stored, and decides instead of Overrides
 	ShadowedBy     string    `json:"shadowedBy,omitempty"`
+	Overrides      string    `json:"overrides,omitempty"`
 	AssumedSHA256  int64     `json:"assumedSha256,omitempty"`
 	IgnoredColumns []string  `json:"ignoredColumns,omitempty"`
 }
@@ -60,6 +62,8 @@ func (n *UserNames) add(name string) {
 type UsersOptions struct {
 	// ShadowOf describes the login method that decides about a name first, or returns "".
 	ShadowOf func(name string) string
+	// OverriddenBy, if not nil, describes the method that a stored user precedes, or returns "".
+	OverriddenBy func(name string) string
 	// Progress is called when the file has been checked, and then about once per second. An error
 	// ends the import.
 	Progress func(UsersReport) error
@@ -184,6 +188,12 @@ func (im *usersImporter) count(u *userfile.User, outcome users.Outcome) {
 	case users.Skipped:
 		r.Revoked.add(u.Name)
 		return
+	}
+	if im.OverriddenBy != nil {
+		if method := im.OverriddenBy(u.Name); method != "" {
+			r.Overriding.add(u.Name)
+			r.Overrides = cmp.Or(r.Overrides, method)
+		}
 	}
 	if u.Superuser {
 		r.Superusers.add(u.Name)

@@ -102,6 +102,8 @@ func Start(t testing.TB, o Options) *Node {
 	testutil.Must(t, err)
 	ao := admin.Options{
 		Users: list, AcceptsUsers: func() bool { return true }, ShadowOf: func(string) string { return "" },
+		RankOf: func(string) admin.UserRank { return admin.UserRank{Decides: true} },
+
 		Node: "node-1", Started: time.Now(), Sessions: n.sessions, Store: n.store, Router: so.Router, History: n.history, Tracer: so.Tracer,
 		Bans: bans, Topics: topics, Log: log, LogLevel: new(loglevel.Override), RequestBytes: 1000 * admin.RequestSize,
 		Settings: func() []admin.Setting { return []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}} },
