@@ -55,15 +55,15 @@ func readPEM(path string) ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	// Files for embedded TLS libraries often end in a zero byte, which would look like UTF-16.
-	case bytes.Contains(b, []byte("-----BEGIN ")):
-		return bytes.TrimPrefix(b, []byte("\ufeff")), nil
-	case len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80: // an ASN.1 sequence
+	case IsDER(b) && !bytes.Contains(b, []byte("-----BEGIN ")):
 		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with openssl x509 -inform der "+
 			"(for a key, openssl pkey -inform der; for a .p12 or .pfx file, openssl pkcs12 -nodes)", path)
 	}
-	return textfile.Decode(path, b)
+	return DecodePEM(path, b)
 }
+
+// IsDER reports whether b begins with an ASN.1 sequence of the size of a certificate, key or CRL.
+func IsDER(b []byte) bool { return len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 }
 
 // readCertificates returns the valid certificates in a file. An empty file is not an error, because
 // that is how the last CA is removed.
