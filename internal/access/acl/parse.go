@@ -1,11 +1,13 @@
 package acl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
@@ -20,16 +22,22 @@ func Parse(name string, text []byte) (*Rules, error) {
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
-		if err := p.line(line, fmt.Sprintf("%s:%d", name, n)); err != nil {
+		where := fmt.Sprintf("%s:%d", name, n)
+		misread := textfile.CheckLine([]byte(line))
+		if misread != nil {
+			p.warn(where, line, misread.Error())
+		}
+		if err := p.line(line, where); err != nil {
 			if len(errs) == maxErrors {
 				break
 			}
-			errs = append(errs, fmt.Errorf("%s:%d: %w", name, n, err))
+			errs = append(errs, fmt.Errorf("%s: %w", where, cmp.Or(misread, err)))
 		}
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
 	}
+	p.warnOfOverlaps()
 	p.finish()
 	return p.rules, nil
 }
@@ -39,6 +47,11 @@ type parser struct {
 	user  string // from the most recent "user" line
 	// an earlier line denies joining groups, so grants for $share/ are probably deliberate
 	closesGroups bool
+
+	// for warnOfOverlaps
+	sections      []string // the keys of rules.users, in the order of the file
+	denyPatterns  []denyPattern
+	grantsConsume bool
 }
 
 // finish sorts deny rules first and builds the indexes. Within a user's section and within the
@@ -82,6 +95,9 @@ func (p *parser) line(line, where string) error {
 	case "topic", "pattern":
 		return p.rule(word, rest, where)
 	}
+	if strings.HasPrefix(strings.TrimLeft(word, blanks), "#") {
+		return errors.New("the # of a comment must be in the first column")
+	}
 	if strings.ContainsAny(word, "\t") {
 		return errors.New("words must be separated by spaces, not tabs")
 	}
@@ -106,6 +122,9 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("missing topic filter after %s; if that is the topic name, write %s readwrite %s", access, kind, access)
 	}
 	if !topic.ValidFilter(e.Filter) {
+		if why := suspectText(e.Filter, "topic filter"); why != "" {
+			return fmt.Errorf("%.80q: %w: %s", e.Filter, errInvalidFilter, why)
+		}
 		return fmt.Errorf("%.80q: %w", e.Filter, errInvalidFilter)
 	}
 	if e.Actions == Consume && !e.isAboutGroups() {
@@ -113,12 +132,13 @@ func (p *parser) rule(kind, rest, where string) error {
 	}
 	p.rules.count++
 	p.closesGroups = p.closesGroups || (!e.Allow && e.isAboutGroups())
+	p.grantsConsume = p.grantsConsume || e.Actions == Consume
 	p.warn(where, e.Filter, p.suspectRule(kind, e))
 	if kind == "topic" {
 		s := p.rules.users[p.user]
 		if s == nil {
 			s = &section{}
-			p.rules.users[p.user] = s
+			p.rules.users[p.user], p.sections = s, append(p.sections, p.user)
 		}
 		s.rules = append(s.rules, rule{Entry: e})
 		return nil
@@ -128,6 +148,9 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("%.80q: %w", e.Filter, err)
 	}
 	p.rules.patterns = append(p.rules.patterns, r)
+	if !e.Allow {
+		p.denyPatterns = append(p.denyPatterns, denyPattern{r, p.user})
+	}
 	return nil
 }
 

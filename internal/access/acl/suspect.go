@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // The parser gives every valid line the meaning that it has in mosquitto. The functions in this
@@ -25,6 +26,10 @@ func (p *parser) warn(where, text, why string) {
 // suspectText checks text that extends to the end of its line. what names the text.
 func suspectText(text, what string) string {
 	switch {
+	case !utf8.ValidString(text):
+		return "the " + what + " is in a legacy encoding such as Windows-1252: save the file as UTF-8"
+	case strings.ContainsAny(text, "\u00a0\u200b\ufeff“”"):
+		return "the " + what + " contains an invisible or typographic character: type the line again"
 	case trailingComment.MatchString(text):
 		return "the comment is part of the " + what + ": put comments on their own line"
 	case len(text) > 1 && strings.ContainsRune(`"'`, rune(text[0])) && text[0] == text[len(text)-1]:

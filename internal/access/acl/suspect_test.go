@@ -13,6 +13,9 @@ func TestSuspectLines(t *testing.T) {
 		"topic read a/b // note":         "the comment is part of the topic filter",
 		`user "ann"`:                     "the quotes are part of the user name",
 		`topic deny "a/b"`:               "the quotes are part of the topic filter",
+		"# note\rtopic readwrite #\r":    `acl:1: "# note\rtopic readwrite #\r": a lone carriage return`,
+		"user K\xf6ln":                   "legacy encoding",
+		"topic deny\u00a0a/b":            "invisible or typographic",
 		"user *":                         "only this exact name",
 		"\ntopic read dev/%c":            `acl:2: "dev/%c": %c and %u are replaced only in pattern lines`,
 		"pattern read dev/${clientid}/#": "the only placeholders",
@@ -28,6 +31,20 @@ func TestSuspectLines(t *testing.T) {
 		}
 		if got := strings.Join(r.Warnings(), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestErrorsNameTheEditorsMistake(t *testing.T) {
+	for text, want := range map[string]string{
+		"topic read a/#\rtopic read b/#\r": "acl:1: a lone carriage return",
+		"topic a\n\ufefftopic b":           "acl:2: the line begins with an invisible byte order mark",
+		"\t# note":                         "first column",
+		"topic read a/# # note":            "put comments on their own line",
+		"topic read K\xf6ln/#/a":           "legacy encoding",
+	} {
+		if _, err := Parse("acl", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
 }

@@ -1,0 +1,95 @@
+package acl
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func parseLines(t *testing.T, text string) *Rules {
+	t.Helper()
+	r, err := Parse("acl", []byte(strings.ReplaceAll(text, "; ", "\n")))
+	testutil.Must(t, err)
+	return r
+}
+
+func TestNarrowerLineWithoutEffect(t *testing.T) {
+	for text, want := range map[string]string{
+		"topic readwrite #; topic read locks/#":                `acl:2: "locks/#": read has no effect, because acl:1 still allows writing`,
+		"topic write a/b; topic a/+":                           `acl:1: "a/b": write has no effect, because acl:2 still allows reading`,
+		"user u; topic a; user v; user u; topic read a":        "acl:5: ",
+		"topic read #; topic write a/#; topic read a/b":        `acl:3: "a/b": read has no effect, because acl:2 `,
+		"pattern %u/#; pattern read %u/config":                 "replace that line with patterns",
+		"pattern d/%u/#; user pump; topic read d/pump/#":       `add "pattern deny d/pump/#"`,
+		"pattern d/%c/#; user pump; topic read d/pump/#":       `add "pattern deny d/pump/#"`,
+		"pattern #; pattern deny x; topic read locks/#":        `add "pattern deny locks/#"`,
+		"topic readwrite #; pattern deny locks/#":              "use topic deny",
+		"user u; topic #; topic read a; pattern deny $share/#": "acl:3: ",
+	} {
+		if got := parseLines(t, text).Warnings(); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestCommonFilesHaveNoWarning(t *testing.T) {
+	for _, text := range []string{
+		"topic read #; topic write commands/#",
+		"topic write #; topic read a",
+		"topic read #; topic read a; topic read a",
+		"topic read #; topic write #; topic read a; topic write a",
+		"topic readwrite #; topic readwrite a/#; topic read $SYS/#; topic deny locks/#",
+		"topic a/+; topic read a/#",
+		"topic read locks/#; pattern deny locks/#; pattern readwrite #",
+		"topic read d/pump/#; pattern deny d/%c/#; pattern readwrite #",
+		"topic read a; user admin; topic #",
+		"pattern read #; user admin; topic #",
+		"pattern d/%u/#; pattern read d/%c/x; pattern read d/all; user operator; topic read d/#; topic write d/pump/cmd",
+		"pattern deny secret/#; user admin; topic #",
+		"pattern #; user admin; topic #; pattern deny secret/#",
+		"user admin; topic #; pattern deny #",
+		"pattern deny $share/#; user w; topic $share/g/#; topic read $share/g/a",
+	} {
+		if got := parseLines(t, text).Warnings(); got != nil {
+			t.Errorf("%q: %q", text, got)
+		}
+	}
+}
+
+// The first example of the guide's section makes one device read-only, and the second one a branch.
+func TestReadOnlyExamplesOfTheGuide(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/guides/permissions.md")
+	testutil.Must(t, err)
+	_, section, _ := strings.Cut(string(guide), "## Read-only exceptions")
+	examples := regexp.MustCompile("(?s)```\n(.*?)```").FindAllStringSubmatch(section, 2)
+	for _, c := range []struct {
+		example     int
+		user, name  string
+		read, write bool
+	}{
+		{0, "pump-7", "devices/pump-7/state", true, false},
+		{0, "pump-8", "devices/pump-8/state", true, true},
+		{0, "pump-8", "devices/pump-7/state", false, false},
+		{0, "operator", "devices/pump-7/state", true, false},
+		{1, "", "locks/door", true, false},
+		{1, "", "lights/hall", true, true},
+		{1, "keeper", "locks/door", true, true},
+		{1, "other", "locks/door", false, false},
+	} {
+		r := parseLines(t, examples[c.example][1])
+		p := r.For("id", c.user, nil)
+		if p.MayRead(c.name).Allowed != c.read || p.MayPublish(c.name).Allowed != c.write || r.Warnings() != nil {
+			t.Errorf("%+v does not hold, or there are warnings: %q", c, r.Warnings())
+		}
+	}
+}
+
+func TestSearchForOverlapsIsBounded(t *testing.T) {
+	lines := strings.Repeat("topic read a\n", 3000)
+	if got := parseLines(t, "topic b/#; topic read b/early\n"+lines+"topic read b/late").Warnings(); len(got) != 1 {
+		t.Errorf("got %q, want only the early line", got)
+	}
+}
