@@ -96,7 +96,8 @@ func (t *translator) parseFile(path string, main bool) {
 	at := &position{main: main, listener: t.defaultListener}
 	for i, line := range strings.Split(string(text), "\n") {
 		name, rest := cutWord(line)
-		if name == "" || name[0] == '#' {
+		misread := textfile.CheckLine([]byte(line))
+		if name == "" || (name[0] == '#' && misread == nil) {
 			continue
 		}
 		e := entry{name: name, value: rest, from: fmt.Sprintf("%s:%d", path, i+1)}
@@ -104,7 +105,18 @@ func (t *translator) parseFile(path string, main bool) {
 			t.fail(entry{from: e.from}, "too many problems; is this a mosquitto.conf?")
 			return
 		}
-		t.parseLine(at, e)
+		failures := len(t.errs)
+		if name[0] != '#' {
+			t.parseLine(at, e)
+		}
+		switch {
+		case misread == nil:
+		case len(t.errs) > failures: // the other errors are only its symptoms
+			t.errs = t.errs[:failures]
+			t.fail(entry{from: e.from}, "%v", misread)
+		default:
+			t.warn(entry{from: e.from}, "%v", misread)
+		}
 	}
 }
 
@@ -138,7 +150,7 @@ func (t *translator) parseLine(at *position, e entry) {
 		t.fail(e, "the value is missing")
 		return
 	case !utf8.ValidString(e.value) || strings.ContainsFunc(e.value+e.name, func(r rune) bool { return r != '\t' && unicode.IsControl(r) }):
-		t.fail(entry{name: d.name(), from: e.from}, "the line is not valid UTF-8 text")
+		t.fail(entry{name: d.name(), from: e.from}, "the line is not valid UTF-8 text: remove any control characters, and save the file as UTF-8")
 		return
 	}
 	var ok bool

@@ -239,6 +239,18 @@ func TestErrors(t *testing.T) {
 }
 
 // testdata/directives.txt lists the names that mosquitto 1.6.15, 2.0.22 and 2.1.2 accept.
+func TestLoneCarriageReturns(t *testing.T) {
+	const want = "m.conf:1: a lone carriage return"
+	if _, err := translateLines("listener 1883\rallow_anonymous true\r", Flags{}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	// The directives are part of the comment, as in mosquitto, so they must not open a listener.
+	got, err := translateLines("# site\rlistener 1884\rallow_anonymous true\r", Flags{})
+	if err != nil || !strings.Contains(strings.Join(got.Warnings, "\n"), want) || settingsOf(got)["listener.1884.port"] != "" {
+		t.Errorf("got %+v and %v, want only the warning %q", got, err, want)
+	}
+}
+
 func TestEveryDirectiveHasOneRow(t *testing.T) {
 	text, err := os.ReadFile("testdata/directives.txt")
 	testutil.Must(t, err)

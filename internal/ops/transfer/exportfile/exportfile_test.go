@@ -89,6 +89,22 @@ func TestDamageIsDetected(t *testing.T) {
 	}
 }
 
+func TestConversionsAreNamed(t *testing.T) {
+	file := string(sample(t))
+	for want, changed := range map[string]string{
+		"CRLF":            strings.ReplaceAll(file, "\n", "\r\n"),
+		"to CR,":          strings.ReplaceAll(file, "\n", "\r"),
+		"mark was added":  "\ufeff" + file,
+		"UTF-16":          "\xff\xfe" + strings.Join(strings.Split(file, ""), "\x00"),
+		"it is blank":     strings.Replace(file, "\n", "\n\n", 1),
+		"final line feed": strings.TrimSpace(file),
+	} {
+		if _, err := rewrite([]byte(changed)); err == nil || !strings.Contains(err.Error(), want) || !exportfile.Matches([]byte(changed)) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestInvalidRecords(t *testing.T) {
 	const (
 		message = `{"message":{"id":1,"topic":"a"}}` + "\n"

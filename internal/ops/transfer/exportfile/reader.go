@@ -11,6 +11,8 @@ import (
 	"hash"
 	"io"
 	"unicode/utf8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 )
 
 // Limits on the length of a line. A record can hold MQTT's largest payload, 256 MiB, in Base64.
@@ -43,13 +45,16 @@ type Reader struct {
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), sum: sha256.New()}
 	err := r.readLine(maxHeader)
-	switch {
+	switch change := textfile.DescribeChange(r.line); {
 	case err != nil && !errors.Is(err, ErrInvalid):
 		return nil, err
+	case change != "" && Matches(r.line):
+		return nil, invalid("%s, as by an editor or PowerShell's >: export it to a file again, "+
+			"or convert it back to UTF-8 with LF and no byte order mark", change)
 	case len(r.line) == 0:
 		return nil, invalid("the file is empty")
 	case json.Unmarshal(r.line, &r.Header) != nil || r.Header.Format != Format:
-		return nil, invalid("the first line is not the header of an export")
+		return nil, invalid("the first line is not the header of an export, or it was edited")
 	case err != nil:
 		return nil, err
 	case r.Header.Version != Version && r.Header.Version != VersionWithUsers:
@@ -74,7 +79,7 @@ func (r *Reader) readLine(limit int) error {
 		case len(r.line) > limit:
 			return invalid("line %d is longer than %d bytes", r.number, limit)
 		case errors.Is(err, io.EOF):
-			return invalid("the file is truncated at line %d; export or copy it again", r.number)
+			return invalid("the file is truncated at line %d, or has lost its final line feed; export or copy it again", r.number)
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return err
 		}
@@ -90,6 +95,9 @@ func (r *Reader) Next() (*Record, error) {
 	err := json.Unmarshal(r.line, rec)
 	if err == nil && !utf8.Valid(r.line) {
 		err = errors.New("the text is not UTF-8")
+	}
+	if err != nil && len(bytes.TrimSpace(r.line)) == 0 {
+		err = errors.New("it is blank, so the file was edited")
 	}
 	if err == nil {
 		err = r.context.check(rec)
@@ -110,7 +118,7 @@ func (r *Reader) checkEnd(end *End) error {
 	}
 	_, err := r.in.ReadByte()
 	if err == nil {
-		return invalid("more data follows the trailer in line %d", r.number)
+		return invalid("more data follows the trailer in line %d, if only a blank line", r.number)
 	}
 	return err
 }
@@ -140,5 +148,6 @@ func ReadMessage(file io.ReaderAt, at Extent) (*Message, error) {
 // Matches reports whether a file that begins with the given bytes looks like an export.
 func Matches(start []byte) bool {
 	first, _, _ := bytes.Cut(start, []byte("\n"))
+	first = bytes.ReplaceAll(first, []byte{0}, nil) // NewReader explains UTF-16
 	return bytes.Contains(first, []byte(`"`+Format+`"`))
 }
