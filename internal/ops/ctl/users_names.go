@@ -5,6 +5,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -40,6 +41,8 @@ func (n *userNames) read(e *Env) (names []string, err error) {
 	for i, name := range all {
 		switch err := admin.CheckUserName(name); {
 		case seen[name], fromFile && strings.TrimSpace(name) == "":
+		case fromFile && !utf8.ValidString(name):
+			return nil, UsageError(fmt.Sprintf("line %d is not valid UTF-8\nsave the file as UTF-8", i+1))
 		case err != nil:
 			return nil, UsageError(fmt.Sprintf("%s %d: %v\nnothing was changed", unit, i+1, err))
 		case fromFile && credentialLine.MatchString(name):
@@ -47,6 +50,8 @@ func (n *userNames) read(e *Env) (names []string, err error) {
 				"rocketmqtt users import reads such a file", i+1))
 		case fromFile && name != strings.TrimSpace(name):
 			return nil, UsageError(fmt.Sprintf("line %d begins or ends with a space\nremove it, or pass this name as an argument", i+1))
+		case fromFile && textfile.CheckLine([]byte(name)) != nil:
+			return nil, UsageError(fmt.Sprintf("line %d: %v", i+1, textfile.CheckLine([]byte(name))))
 		case !fromFile && name == "-":
 			return nil, UsageError("to read the names from standard input, use --file -")
 		default:
@@ -75,5 +80,5 @@ func (n *userNames) readLines(e *Env) (lines []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n"), nil
+	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n"), nil
 }
