@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 )
@@ -29,6 +30,9 @@ func (c *importCommand) importSecurity(file *io.SectionReader, stdout io.Writer)
 		return fmt.Errorf("%s is larger than %d bytes", c.File, maxSecurityFile)
 	}
 	text, err := io.ReadAll(rewound(file))
+	if err == nil {
+		text, err = textfile.Decode(c.File, text)
+	}
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // ErrInvalid is wrapped by the errors of Convert.
@@ -37,6 +39,37 @@ type user struct {
 	Iterations      int
 	EncodedPassword string `json:"encoded_password"` // mosquitto 2.1
 	Roles           []reference
+}
+
+// hash returns the text after the colon in a password file, or "" if the user has no password.
+func (u *user) hash() string {
+	if u.Password == "" && u.EncodedPassword == "" {
+		return ""
+	}
+	hash := cmp.Or(u.EncodedPassword, fmt.Sprintf("$7$%d$%s$%s", u.Iterations, u.Salt, u.Password))
+	if u.ClientID != nil {
+		hash += auth.TieToClientID(*u.ClientID)
+	}
+	return hash
+}
+
+// ParseClient parses one entry of the list "clients". The hash is empty if the user is disabled or
+// has no password, and is not validated. The error quotes no value.
+func ParseClient(entry []byte) (name, hash string, err error) {
+	var u user
+	err = json.Unmarshal(entry, &u)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
+		return "", "", fmt.Errorf("the field %s has the wrong type: want %v", strings.ToLower(wrong.Field), wrong.Type.Kind())
+	}
+	switch {
+	case err != nil:
+		return "", "", errors.New("want an object")
+	case u.Disabled:
+		return u.Username, "", nil
+	case u.Password != "" && u.EncodedPassword == "" && u.Salt == "":
+		return "", "", errors.New("the password has no salt, so it is not a hash of the dynamic security plugin")
+	}
+	return u.Username, u.hash(), nil
 }
 
 type group struct {
@@ -66,14 +99,21 @@ type entry struct {
 
 // Matches reports whether a file that begins with the given bytes looks like the plugin's.
 func Matches(start []byte) bool {
-	return bytes.HasPrefix(bytes.TrimLeft(start, "\ufeff \t\r\n"), []byte("{")) &&
+	start = bytes.ReplaceAll(start, []byte{0}, nil) // this leaves the ASCII letters of UTF-16
+	return bytes.HasPrefix(bytes.TrimLeft(start, "\ufeff\xff\xfe \t\r\n"), []byte("{")) &&
 		slices.ContainsFunc([]string{`"clients"`, `"defaultACLAccess"`, `"roles"`, `"groups"`},
 			func(key string) bool { return bytes.Contains(start, []byte(key)) })
 }
 
 func parse(text []byte) (*config, error) {
 	c := &config{roles: map[string]*role{}, groups: map[string]*group{}, member: map[string][]reference{}}
-	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), c); err != nil {
+	err := json.Unmarshal(text, c)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		err = fmt.Errorf("line %d: %w; look for a comment, a comma too many or too few, "+
+			"an invisible character, or text without double quotes",
+			1+bytes.Count(text[:syntax.Offset], []byte("\n")), err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if c.DefaultACLAccess == nil && !slices.ContainsFunc(c.Clients, func(u user) bool { return u.Username != "" }) {

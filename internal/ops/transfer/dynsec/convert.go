@@ -2,9 +2,9 @@ package dynsec
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
@@ -22,13 +22,16 @@ type LeftOut struct{ What, Name, Reason string }
 const reasonNarrowed = "an ACL file cannot express a grant that overrides a denial, a denial of only reading or only writing, " +
 	"or a topic with %c or %u, so some access was removed; review the section"
 
+const reasonName = "a password file cannot hold a name with a colon or a leading #, so only its rules were converted; " +
+	"store the users with rocketmqtt users import dynamic-security.json"
+
 type converter struct {
 	*config
 	passwords, acl bytes.Buffer
 	result         Result
 }
 
-// Convert converts the contents of a dynamic-security.json.
+// Convert converts the contents of a dynamic-security.json, in UTF-8.
 func Convert(text []byte) (*Result, error) {
 	cfg, err := parse(text)
 	if err != nil {
@@ -47,6 +50,7 @@ func Convert(text []byte) (*Result, error) {
 			c.writeUser(u)
 		}
 	}
+	c.reportUndefinedRoles()
 	c.result.Passwords, c.result.ACL = c.passwords.Bytes(), c.acl.Bytes()
 	return &c.result, nil
 }
@@ -55,28 +59,46 @@ func (c *converter) leaveOut(what, name, reason string) {
 	c.result.LeftOut = append(c.result.LeftOut, LeftOut{what, name, reason})
 }
 
+// reportUndefinedRoles reports misspelled roles, which the plugin ignores silently.
+func (c *converter) reportUndefinedRoles() {
+	seen := map[string]bool{}
+	report := func(refs []reference) {
+		for _, r := range refs {
+			if c.roles[r.Rolename] == nil && !seen[r.Rolename] {
+				seen[r.Rolename] = true
+				c.leaveOut("role", r.Rolename, "it is assigned, but not defined")
+			}
+		}
+	}
+	for i := range c.Clients {
+		report(c.Clients[i].Roles)
+	}
+	for i := range c.Groups {
+		report(c.Groups[i].Roles)
+	}
+}
+
 func (c *converter) writeUser(u *user) {
 	switch {
 	case u.Disabled:
 		c.leaveOut("user", u.Username, "it is disabled")
 		return
-	case auth.CheckUserName(u.Username) != nil:
-		c.leaveOut("user", u.Username, "a password file cannot hold its name")
+	case auth.CheckPrincipal(u.Username) != nil || strings.TrimSpace(u.Username) != u.Username:
+		c.leaveOut("user", u.Username, "an ACL file cannot hold its name")
 		return
 	}
-	line := u.Username + ":" + cmp.Or(u.EncodedPassword, fmt.Sprintf("$7$%d$%s$%s", u.Iterations, u.Salt, u.Password))
-	if u.ClientID != nil {
-		line += auth.TieToClientID(*u.ClientID)
-	}
-	_, err := auth.ParsePasswords([]byte(line))
+	hash := u.hash()
+	_, err := auth.ParsePasswords([]byte("user:" + hash))
 	switch {
-	case u.Password == "" && u.EncodedPassword == "": // it may authenticate with a certificate
+	case hash == "": // it may authenticate with a certificate
 		c.leaveOut("password", u.Username, "the user has none; only its rules were converted")
-	case err != nil || bytes.ContainsAny([]byte(line), "\r\n"):
+	case err != nil || strings.ContainsAny(hash, "\r\n"):
 		c.leaveOut("user", u.Username, "its password hash or client ID is invalid")
 		return
+	case auth.CheckUserName(u.Username) != nil:
+		c.leaveOut("password", u.Username, reasonName)
 	default:
-		c.passwords.WriteString(line + "\n")
+		c.passwords.WriteString(u.Username + ":" + hash + "\n")
 		c.result.Users++
 	}
 	fmt.Fprintf(&c.acl, "\nuser %s\n", u.Username)
@@ -108,11 +130,29 @@ func (c *converter) writeRules(name string, roles []*role) {
 	for _, lines := range []struct {
 		access  string
 		filters []string
-	}{{"deny", slices.Compact(deny)}, {"read", read.allow}, {"write", write.allow}, {"read", join.allow}, {"consume", consume}} {
+	}{
+		{"deny", slices.Compact(deny)},
+		{"read", widest(read.allow)},
+		{"write", widest(write.allow)},
+		{"read", join.allow},
+		{"consume", consume},
+	} {
 		for _, filter := range lines.filters {
 			fmt.Fprintf(&c.acl, "topic %s %s\n", lines.access, filter)
 		}
 	}
+}
+
+// widest drops the filters that another one covers. The broker could take them for attempts to make
+// topics read-only, and would warn about them.
+func widest(filters []string) (kept []string) {
+	for _, filter := range filters {
+		if !coveredBy(kept, filter) {
+			kept = slices.DeleteFunc(kept, func(earlier string) bool { return coveredBy([]string{filter}, earlier) })
+			kept = append(kept, filter)
+		}
+	}
+	return kept
 }
 
 // everything returns the filters of a default access.

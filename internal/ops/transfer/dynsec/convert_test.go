@@ -1,6 +1,7 @@
 package dynsec
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,6 +30,23 @@ func TestUsers(t *testing.T) {
 	got := regexp.MustCompile(`:\$7\$101\S+`).ReplaceAllString(string(r.Passwords), "")
 	if !strings.HasSuffix(got, ".\nadmin\nsensor\nviewer\npump clientid=\"pump\"\nbound clientid=\"device-9\"\n") || len(r.LeftOut) != 2 {
 		t.Errorf("converted\n%s\nand left out %v", got, r.LeftOut)
+	}
+}
+
+func TestNameWithAColonKeepsItsRules(t *testing.T) {
+	r, err := Convert(bytes.ReplaceAll(sample(t), []byte(`"sensor"`), []byte(`"00:1a:2b"`)))
+	testutil.Must(t, err)
+	if !bytes.Contains(r.ACL, []byte("\nuser 00:1a:2b\ntopic ")) || bytes.Contains(r.Passwords, []byte("00:1a")) ||
+		!slices.Contains(r.LeftOut, LeftOut{"password", "00:1a:2b", reasonName}) {
+		t.Errorf("converted\n%s\n%s\nand left out %v", r.Passwords, r.ACL, r.LeftOut)
+	}
+}
+
+func TestUndefinedRoleIsReported(t *testing.T) {
+	r, err := Convert([]byte(`{"clients":[{"username":"a","roles":[{"rolename":"Admin"}]}],"roles":[{"rolename":"admin"}]}`))
+	testutil.Must(t, err)
+	if !slices.ContainsFunc(r.LeftOut, func(l LeftOut) bool { return l.What == "role" && l.Name == "Admin" }) {
+		t.Errorf("left out %v", r.LeftOut)
 	}
 }
 
@@ -85,6 +103,9 @@ func TestNeverGrantsMore(t *testing.T) {
 		testutil.Must(t, err)
 		rules, err := acl.Parse("acl", r.ACL)
 		testutil.Must(t, err)
+		if w := strings.Join(rules.Warnings(), "\n"); strings.Contains(w, "has no effect") {
+			t.Fatalf("%s\n%s", w, r.ACL)
+		}
 		may := rules.For("c", "u", nil)
 		reported := slices.ContainsFunc(r.LeftOut, func(l LeftOut) bool { return l.Reason == reasonNarrowed })
 		for _, name := range names {

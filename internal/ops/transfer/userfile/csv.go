@@ -1,6 +1,7 @@
 package userfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,25 +15,37 @@ import (
 type csvRows struct {
 	lines     *lineReader
 	separator string
+	titles    []string // normalized
 	columns   []field
+	kind      int  // the index of the column "type", or -1
+	byUserID  bool // the names are in the column "user_id"
 	padded    bool // the header has spaces after its separators, so the rows have them too
 	cells     []cell
 }
 
 type cell struct {
 	text   string
+	quoted bool
 	padded bool // the cell is not quoted, and spaces around it were removed
 }
 
 func (c cell) isSet() bool { return c.text != "" }
 
+func (c cell) isNull() bool { return !c.quoted && isNull(c.text) }
+
+const noteBackslashes = `values with \\ were read as they are; if a database has doubled the backslashes, export the users as JSON`
+
 var errAfterQuote = errors.New("text follows a closing quotation mark: quote the whole cell, and double the marks in it")
+
+func isNameTitle(name string) bool {
+	return fieldOf(name) == nameField || name == loginTitle || name == clientIDTitle
+}
 
 // findHeader returns a reader for the separator with which line is a header, or nil.
 func findHeader(line, separators string, lines *lineReader) *csvRows {
 	for separator := range strings.SplitSeq(separators, "") {
 		for title := range strings.SplitSeq(line, separator) {
-			if title != line && fieldOf(strings.Trim(title, `" `)) == nameField {
+			if name := normalize(strings.Trim(title, `" `)); title != line && isNameTitle(name) {
 				return &csvRows{lines: lines, separator: separator}
 			}
 		}
@@ -49,7 +62,15 @@ func (c *csvRows) readHeader(line string, ignore func(string)) error {
 	}
 	c.padded = strings.Contains(line, c.separator+" ")
 	for _, title := range c.cells {
+		c.titles = append(c.titles, normalize(title.text))
+	}
+	hasName := slices.ContainsFunc(c.titles, func(title string) bool { return fieldOf(title) == nameField })
+	c.kind, c.byUserID = slices.Index(c.titles, kindTitle), slices.Contains(c.titles, userIDTitle)
+	for i, title := range c.cells {
 		f := fieldOf(title.text)
+		if !hasName && c.titles[i] == loginTitle {
+			f = nameField
+		}
 		if f == otherField {
 			ignore(title.text)
 		} else if slices.Contains(c.columns, f) {
@@ -59,6 +80,9 @@ func (c *csvRows) readHeader(line string, ignore func(string)) error {
 	}
 	if !slices.ContainsFunc(c.columns, field.isCredential) {
 		return invalid("%v: the header has no column password or password_hash", at)
+	}
+	if !slices.Contains(c.columns, nameField) && slices.Contains(c.titles, clientIDTitle) {
+		return invalid("%v: %v", at, errClientID)
 	}
 	return nil
 }
@@ -75,7 +99,7 @@ func (c *csvRows) next() (row, error) {
 			r.problem = err
 		case err != nil:
 			return row{}, err
-		case !slices.ContainsFunc(c.cells, cell.isSet) || c.repeatsHeader():
+		case !slices.ContainsFunc(c.cells, cell.isSet) || c.repeatsHeader() || tableFrame.MatchString(line):
 			continue
 		default:
 			r.User, r.problem = c.user()
@@ -87,7 +111,9 @@ func (c *csvRows) next() (row, error) {
 // repeatsHeader reports whether the row is the header again, as in concatenated files. It must not
 // become the user "username" with the password "password".
 func (c *csvRows) repeatsHeader() bool {
-	return slices.EqualFunc(c.cells, c.columns, func(title cell, f field) bool { return fieldOf(title.text) == f })
+	return slices.EqualFunc(c.cells, c.titles, func(title cell, first string) bool {
+		return fieldOf(title.text) == fieldOf(first) && isNameTitle(normalize(title.text)) == isNameTitle(first)
+	})
 }
 
 func (c *csvRows) user() (User, error) {
@@ -96,16 +122,33 @@ func (c *csvRows) user() (User, error) {
 	if slices.ContainsFunc(c.cells[n:], cell.isSet) {
 		return User{}, fmt.Errorf("the row has more cells than the header: quote a value that contains %q", c.separator)
 	}
+	var kind, note string
 	for i, f := range c.columns[:n] {
-		if f == otherField {
+		value := c.cells[i]
+		switch {
+		case i == c.kind:
+			kind = value.text
 			continue
+		case f == nameField && value.isNull():
+			return User{}, errors.New("the user name is NULL: delete the row, or quote the name if it is meant")
+		case f == otherField || value.isNull():
+			continue
+		case f != superuserField && mayBeEscaped(f, value.text):
+			if c.isEscaped(value) {
+				return User{}, fmt.Errorf("the %v seems to have the backslash escapes of mysql or COPY: export the users as JSON", f)
+			}
+			note = noteBackslashes
 		}
-		if err := c.checkCell(f, c.cells[i]); err != nil {
+		if err := c.checkCell(f, value); err != nil {
 			return User{}, err
 		}
-		values[f] = c.cells[i].text
+		values[f] = value.text
 	}
-	u, err := values.user()
+	u, err := values.user(kind)
+	if c.byUserID {
+		u.note = cmp.Or(u.note, noteUserID)
+	}
+	u.note = cmp.Or(note, u.note)
 	switch {
 	case u.AssumedSHA256 && slices.Contains(c.columns[n:], saltField):
 		err = errors.New("the row ends before its salt")
@@ -113,6 +156,12 @@ func (c *csvRows) user() (User, error) {
 		err = errors.New("the row is a second, different header: import each file separately")
 	}
 	return u, err
+}
+
+// isEscaped reports whether a cell of the current row probably comes from a program that escapes
+// backslashes. Such programs write tabs and no quotation marks by default, and \N for NULL.
+func (c *csvRows) isEscaped(value cell) bool {
+	return (c.separator == "\t" && !value.quoted) || slices.Contains(c.cells, cell{text: `\N`})
 }
 
 var (
@@ -165,7 +214,7 @@ func (c *csvRows) split(rest string) (err error) {
 		if isQuoted && trimmed != "" {
 			return errAfterQuote
 		}
-		c.cells = append(c.cells, cell{text: quoted + trimmed, padded: !isQuoted && trimmed != bare})
+		c.cells = append(c.cells, cell{text: quoted + trimmed, quoted: isQuoted, padded: !isQuoted && trimmed != bare})
 	}
 	return nil
 }

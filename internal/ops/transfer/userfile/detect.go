@@ -3,6 +3,7 @@ package userfile
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/mosquittodb"
@@ -23,13 +25,14 @@ var (
 	jsonStart = regexp.MustCompile(`^\s*(\[\s*([\[\]{"]|$)|\{\s*["}])`)
 	// Excel reads the separator from such a first line.
 	separatorLine = regexp.MustCompile(`(?i)^"?sep=([[:punct:]\t])"?[,;\s]*$`)
-	// An object with a user name of its own is a row, even if it also has roles or groups.
-	userObject = regexp.MustCompile(`(?i)^[^{]*\{[^{]*"user_?(name|id)"`)
-	formStart  = regexp.MustCompile(`(?i)^--.*\ncontent-`)
+	formStart     = regexp.MustCompile(`(?i)^--.*\ncontent-`)
 )
 
 // Matches reports whether a file that begins with the given bytes looks like a file of users.
 func Matches(start []byte) bool {
+	if emqx4Export.Match(start) {
+		return true
+	}
 	for r := NewReader(bytes.NewReader(start)); r.err == nil; {
 		var next row
 		next, r.err = r.next()
@@ -50,10 +53,26 @@ func (r *Reader) detect(in io.Reader) (func() (row, error), error) {
 	if err != nil {
 		return nil, err
 	}
-	if jsonStart.Match(start) {
+	if other := describeOtherFile(start); other != "" { // it was hidden by its encoding
+		return nil, invalid("it is %s", other)
+	}
+	isDocument := !isUserObject(start)
+	switch pasted := textfile.CheckPasted(start); {
+	case pasted != nil:
+		return nil, invalid("%v", pasted)
+	case isDocument && emqx4Export.Match(start):
+		return newEMQX4Rows(newJSONRows(text, false, r.ignore)).next, nil
+	case isDocument && dynsec.Matches(start):
+		return newDynsecRows(text).next, nil
+	case jsonStart.Match(start):
 		return newJSONRows(text, bytes.TrimSpace(start)[0] == '[', r.ignore).next, nil
 	}
-	lines, separators := newLineReader(text), ",;\t"
+	return r.detectLines(newLineReader(text))
+}
+
+// detectLines is detect for CSV and password files.
+func (r *Reader) detectLines(lines *lineReader) (func() (row, error), error) {
+	separators := ",;\t|"
 	for {
 		line, err := lines.next()
 		if err != nil {
@@ -68,13 +87,32 @@ func (r *Reader) detect(in io.Reader) (func() (row, error), error) {
 			return rows.next, rows.readHeader(line, r.ignore)
 		}
 		switch {
-		case strings.HasPrefix(line, "#") || strings.Trim(line, separators+`" `) == "":
+		case strings.HasPrefix(line, "#") || strings.Trim(line, separators+`" `) == "" || tableFrame.MatchString(line):
 		case strings.Contains(line, ":") && (auth.LooksHashed(line) || !strings.ContainsAny(line, separators)):
 			lines.unread()
 			return func() (row, error) { return nextPasswordLine(lines) }, nil
 		default:
 			return nil, invalid("line %d is neither name:hash nor JSON, and CSV must begin with a header such as "+
-				"username,password or user_id,password_hash,salt", lines.number)
+				"username,password or user_id,password_hash,salt: add the names of the columns, or delete the lines above them", lines.number)
+		}
+	}
+}
+
+// isUserObject reports whether the text begins with an object that has a user name of its own. That
+// is a row, even if it also has roles or groups.
+func isUserObject(start []byte) bool {
+	decoder := json.NewDecoder(bytes.NewReader(start))
+	if token, _ := decoder.Token(); token != json.Delim('{') {
+		return false
+	}
+	for {
+		token, _ := decoder.Token()
+		key, isKey := token.(string)
+		if isNameTitle(normalize(key)) {
+			return true
+		}
+		if !isKey || decoder.Decode(new(json.RawMessage)) != nil {
+			return false
 		}
 	}
 }
@@ -117,15 +155,15 @@ func describeOtherFile(start []byte) string {
 	case hasPrefix(start, "PK\x03\x04"), hasPrefix(start, "\xd0\xcf\x11\xe0"):
 		return "a workbook or a ZIP archive: save the sheet as CSV UTF-8"
 	case hasPrefix(start, "\x1f\x8b"):
-		return "compressed with gzip: decompress it first"
+		return "compressed with gzip: decompress it first, or see docs/reference/user-files.md if it is a backup of EMQX 5"
+	case bytes.Contains(start, []byte("ustar")) && bytes.Contains(start, []byte("META.hocon\x00")):
+		return "a backup of EMQX 5, which only EMQX can read: export its users as docs/reference/user-files.md shows"
 	case formStart.Match(start):
 		return "a multipart form: send the file itself as the body, as curl --data-binary @FILE does"
 	case exportfile.Matches(start), mosquittodb.Matches(start):
 		return "an export or a mosquitto.db: use rocketmqtt import"
-	case dynsec.Matches(start) && !userObject.Match(start):
-		return "a dynamic-security.json: convert it with rocketmqtt import, and import the resulting password file"
 	}
-	return ""
+	return describeDatabaseFile(start)
 }
 
 func hasPrefix(b []byte, prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }

@@ -2,6 +2,7 @@ package userfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,11 +21,14 @@ type jsonRows struct {
 	entries int32
 	room    int         // how many more bytes the decoder may read for this entry
 	lines   lineCounter // in all that the decoder has read
+
+	passwordsAreHashes bool // the field "password" never holds plaintext
 }
 
 func newJSONRows(in io.Reader, isArray bool, ignore func(string)) *jsonRows {
 	j := &jsonRows{in: in, isArray: isArray, ignore: ignore, room: maxRow}
 	j.decoder = json.NewDecoder(j)
+	j.decoder.UseNumber() // no number is too large to be skipped
 	if isArray {
 		_, _ = j.decoder.Token() // the caller has seen the bracket
 	}
@@ -65,12 +69,16 @@ func (j *jsonRows) next() (row, error) {
 	if !j.decoder.More() {
 		return row{}, j.readEnd()
 	}
+	return j.readEntry(j.user)
+}
+
+func (j *jsonRows) readEntry(read func(entry []byte) (User, error)) (row, error) {
 	var value json.RawMessage
 	if err := j.decoder.Decode(&value); err != nil {
 		return row{}, j.explain(err)
 	}
 	r := row{at: j.position(value)}
-	r.User, r.problem = j.user(value)
+	r.User, r.problem = read(value)
 	return r, nil
 }
 
@@ -84,7 +92,7 @@ func (j *jsonRows) readEnd() error {
 	_, err := j.decoder.Token()
 	switch {
 	case err == nil:
-		return invalid("line %d: more data follows the array", j.position(nil).line)
+		return invalid("line %d: more data follows the end of the JSON", j.position(nil).line)
 	case errors.Is(err, io.EOF):
 		return err
 	}
@@ -97,7 +105,8 @@ func (j *jsonRows) explain(err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return invalid("the JSON is truncated at entry %d", j.entries)
 	case errors.As(err, new(*json.SyntaxError)):
-		return invalid("entry %d is not valid JSON, on or after line %d", j.entries, j.position(nil).line)
+		return invalid("entry %d is not valid JSON, on or after line %d: look for a comment, a comma too many or too few, "+
+			"an invisible character, or text without double quotes", j.entries, j.position(nil).line)
 	}
 	return err
 }
@@ -107,9 +116,28 @@ func (j *jsonRows) user(entry []byte) (User, error) {
 	if json.Unmarshal(entry, &object) != nil {
 		return User{}, errors.New("want an object")
 	}
+	if isDashboardUser(object) {
+		return User{}, errDashboardUser
+	}
+	keys := slices.Sorted(maps.Keys(object))
+	hasName := slices.ContainsFunc(keys, func(key string) bool { return fieldOf(key) == nameField })
+
 	var values fields
-	for _, key := range slices.Sorted(maps.Keys(object)) {
-		f, text := fieldOf(key), string(object[key])
+	var kind, note string
+	for _, key := range keys {
+		f, title, text := fieldOf(key), normalize(key), string(object[key])
+		switch {
+		case title == loginTitle && !hasName:
+			f = nameField
+		case title == clientIDTitle && !hasName && object[loginTitle] == nil:
+			return User{}, errClientID
+		case title == kindTitle:
+			kind = strings.Trim(text, `"`)
+		case title == userIDTitle:
+			note = noteUserID
+		case f == passwordField && j.passwordsAreHashes:
+			f = hashField
+		}
 		switch {
 		case f == otherField:
 			j.ignore(key)
@@ -118,8 +146,11 @@ func (j *jsonRows) user(entry []byte) (User, error) {
 			continue
 		case text[0] == '"':
 			_ = json.Unmarshal(object[key], &text) // it is a valid string
-		case f != superuserField && strings.Trim(text, "0123456789") != "":
-			return User{}, fmt.Errorf("the %v must be a string", f)
+		case f != superuserField && !isInteger(text), text[0] == '{':
+			text = fromExtendedJSON(object[key])
+			if text == "" {
+				return User{}, fmt.Errorf("the %v must be a string", f)
+			}
 		}
 		if values[f] != "" && values[f] != text {
 			return User{}, fmt.Errorf("two fields hold the %v: remove one of them", f)
@@ -129,5 +160,9 @@ func (j *jsonRows) user(entry []byte) (User, error) {
 	if values == (fields{}) {
 		return User{}, errors.New("the object has no username or user_id: want an array with one object for each user")
 	}
-	return values.user()
+	u, err := values.user(kind)
+	u.note = cmp.Or(u.note, note)
+	return u, err
 }
+
+func isInteger(text string) bool { return strings.Trim(text, "0123456789") == "" }

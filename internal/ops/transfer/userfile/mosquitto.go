@@ -26,7 +26,7 @@ func nextPasswordLine(lines *lineReader) (row, error) {
 		case !auth.LooksHashed(hash):
 			r.problem = errors.New("the password is not hashed: run rocketmqtt passwd -U FILE, or use CSV with a header")
 		default:
-			r.User, r.problem = (&fields{nameField: strings.TrimSpace(name), hashField: strings.TrimSpace(hash)}).user()
+			r.User, r.problem = (&fields{nameField: strings.TrimSpace(name), hashField: strings.TrimSpace(hash)}).user("")
 		}
 		return r, nil
 	}

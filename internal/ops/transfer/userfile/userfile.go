@@ -1,5 +1,6 @@
-// Package userfile reads the credential files of other brokers: mosquitto's password files, and CSV
-// and JSON as EMQX and spreadsheets write them. docs/reference/user-files.md specifies the formats.
+// Package userfile reads the credential files of other brokers: mosquitto's password files and
+// dynamic-security.json, and CSV and JSON as EMQX, databases and spreadsheets write them.
+// docs/reference/user-files.md specifies the formats.
 //
 // An error names a row by its position, and never quotes a value. In a file with swapped or shifted
 // columns, even the user name may be a password.
@@ -22,6 +23,8 @@ const (
 	maxIgnored  = 20
 )
 
+const noteSpaces = "some user names begin or end with a space, which their devices must send too"
+
 // ErrInvalid is wrapped by every error that is caused by the contents of a file.
 var ErrInvalid = errors.New("the file is invalid")
 
@@ -35,6 +38,9 @@ type User struct {
 	Superuser bool
 	// AssumedSHA256 means that the hash does not name its algorithm, and has the size of SHA-256.
 	AssumedSHA256 bool
+
+	note string // for Reader.Notes
+	skip bool   // the row is valid, but its user cannot log in
 }
 
 // position is where a row begins. Only JSON has entry numbers, because it may be one long line.
@@ -59,6 +65,8 @@ type row struct {
 type Reader struct {
 	// Ignored lists the first few columns or fields that have no meaning here.
 	Ignored []string
+	// Notes describes what may not work as it did before. Each note is a constant, and appears once.
+	Notes []string
 
 	next     func() (row, error) // an error, including io.EOF, ends the file
 	err      error
@@ -66,6 +74,7 @@ type Reader struct {
 	seen     map[uint64]position // by the hash of the name
 	problems []string            // the first maxProblems
 	invalid  int
+	skipped  int
 }
 
 // NewReader detects the encoding and the format of a file. Err reports a failure.
@@ -84,12 +93,19 @@ func (r *Reader) Users(yield func(User) bool) {
 		if r.err != nil {
 			return
 		}
-		if err := r.check(&next); err != nil {
+		r.addNote(next.note)
+		if strings.TrimSpace(next.Name) != next.Name {
+			r.addNote(noteSpaces)
+		}
+		switch err := r.check(&next); {
+		case err != nil:
 			r.invalid++
 			if r.invalid <= maxProblems {
 				r.problems = append(r.problems, fmt.Sprintf("%v: %v", next.at, err))
 			}
-		} else if !yield(next.User) {
+		case next.skip:
+			r.skipped++
+		case !yield(next.User):
 			return
 		}
 		if len(r.seen)+r.invalid > users.MaxUsers {
@@ -102,7 +118,7 @@ func (r *Reader) check(next *row) error {
 	if next.problem != nil {
 		return next.problem
 	}
-	if err := next.Validate(); err != nil {
+	if err := next.Validate(); err != nil && !next.skip {
 		return errors.New(strings.TrimPrefix(err.Error(), users.ErrInvalid.Error()+": "))
 	}
 	key := maphash.String(r.seed, next.Name)
@@ -124,12 +140,18 @@ func (r *Reader) Err() error {
 		problems = append(problems, strings.TrimPrefix(r.err.Error(), ErrInvalid.Error()+": "))
 	case r.err != nil && !errors.Is(r.err, io.EOF):
 		return r.err
-	case r.err != nil && len(r.seen)+r.invalid == 0:
+	case r.err != nil && len(r.seen)+r.invalid == r.skipped:
 		return invalid("it contains no users")
 	case len(problems) == 0:
 		return nil
 	}
 	return invalid("%s", strings.Join(problems, "; "))
+}
+
+func (r *Reader) addNote(note string) {
+	if note != "" && !slices.Contains(r.Notes, note) {
+		r.Notes = append(r.Notes, note)
+	}
 }
 
 func (r *Reader) ignore(column string) {

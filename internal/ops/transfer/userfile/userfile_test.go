@@ -2,6 +2,7 @@ package userfile_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/csv"
 	"errors"
@@ -57,10 +58,11 @@ func validFiles() map[string]string {
 			`{"username":"a","password":"1","groups":[]}` + "\n" + `{"Username":"ü","Password":"x"}`,
 			inUTF16(binary.LittleEndian, "\ufeff"+`[{"username":"a","password":"1"},{"username":"ü","password":"x"}]`),
 		},
-		`00:1A:2B= x,"y" #2=a"b;c`: {plain + `00:1A:2B," x,""y"""` + "\n" + `#2,a"b;c`},
-		"007=1E5":                  {plain + "007,1E5"},
-		"user=password":            {plain + "user,password"},
-		"a=" + digest:              {"username,plain_password\na," + digest},
+		`00:1A:2B= x,"y" #2=a"b;c`:   {plain + `00:1A:2B," x,""y"""` + "\n" + `#2,a"b;c`},
+		`CORP\tom=0xC0FFEE NULL=a\b`: {"username\tpassword\nCORP\\tom\t0xC0FFEE\n\"NULL\"\ta\\b"},
+		"007=1E5":                    {plain + "007,1E5"},
+		"user=password":              {plain + "user,password"},
+		"a=" + digest:                {"username,plain_password\na," + digest},
 		"a=! b=": {
 			hashed + "a," + digest + ",s,TRUE\nb," + bcrypt + "," + bcrypt[:29] + ",FALSE",
 			hashed + "a," + strings.ToUpper(digest) + ",,WAHR\nb," + bcrypt,
@@ -91,7 +93,7 @@ func TestValidFiles(t *testing.T) {
 // invalidFiles lists files and a part of their errors.
 func invalidFiles() [][2]string {
 	const entry = `{"username":"a","password":"secret"}`
-	return [][2]string{
+	return append(invalidDatabaseFiles(), [][2]string{
 		{"", "no users"},
 		{plain, "no users"},
 		{"[ ]", "no users"},
@@ -146,8 +148,8 @@ func invalidFiles() [][2]string {
 		{"PK\x03\x04", "workbook"},
 		{"--x\r\nContent-Disposition: form-data\r\n", "--data-binary"},
 		{`{"format":"rocketmqtt-export"}`, "rocketmqtt import"},
-		{`{"clients":[]}`, "dynamic-security.json"},
-	}
+		{"```json\n" + entry, "code fence"},
+	}...)
 }
 
 func TestInvalidFiles(t *testing.T) {
@@ -178,11 +180,20 @@ func TestReadErrorDoesNotShortenAPassword(t *testing.T) {
 	}
 }
 
+// isEMQX reports whether text has the size of a SHA-256 hash that EMQX 4 has exported.
+func isEMQX(text string) bool {
+	stored, err := base64.StdEncoding.DecodeString(text)
+	return err == nil && (len(stored) == 64 || len(stored) == 68)
+}
+
 // FuzzReader checks that every user has exactly one credential, and that a password that
 // encoding/csv has written is either read back unchanged or refused.
 func FuzzReader(f *testing.F) {
 	for file := range validFiles() {
 		f.Add(file)
+	}
+	for _, file := range databaseFiles() {
+		f.Add(expand(file))
 	}
 	for _, c := range invalidFiles() {
 		f.Add(c[0])
@@ -199,7 +210,7 @@ func FuzzReader(f *testing.F) {
 		}
 		file := bytes.NewBufferString(plain)
 		testutil.Must(t, csv.NewWriter(file).WriteAll([][]string{{"a", text}}))
-		if all, err := read(file.String()); err == nil && (len(all) != 1 || all[0].Password != text) {
+		if all, err := read(file.String()); err == nil && (len(all) != 1 || (all[0].Password != text && !isEMQX(text))) {
 			t.Fatalf("%q became %+v", text, all)
 		}
 	})
