@@ -150,7 +150,7 @@ func (t *translator) parseLine(at *position, e entry) {
 		t.fail(e, "the value is missing")
 		return
 	case !utf8.ValidString(e.value) || strings.ContainsFunc(e.value+e.name, func(r rune) bool { return r != '\t' && unicode.IsControl(r) }):
-		t.fail(entry{name: d.name(), from: e.from}, "the line is not valid UTF-8 text: remove any control characters, and save the file as UTF-8")
+		t.fail(entry{name: d.name(), from: e.from}, "the line is not valid UTF-8 text: save it as UTF-8, without control characters")
 		return
 	}
 	var ok bool

@@ -99,7 +99,7 @@ func (c *csvRows) next() (row, error) {
 			r.problem = err
 		case err != nil:
 			return row{}, err
-		case !slices.ContainsFunc(c.cells, cell.isSet) || c.repeatsHeader() || tableFrame.MatchString(line):
+		case !slices.ContainsFunc(c.cells, cell.isSet) || c.repeatsHeader() || isTableFrame(line):
 			continue
 		default:
 			r.User, r.problem = c.user()
@@ -112,7 +112,8 @@ func (c *csvRows) next() (row, error) {
 // become the user "username" with the password "password".
 func (c *csvRows) repeatsHeader() bool {
 	return slices.EqualFunc(c.cells, c.titles, func(title cell, first string) bool {
-		return fieldOf(title.text) == fieldOf(first) && isNameTitle(normalize(title.text)) == isNameTitle(first)
+		again := normalize(title.text)
+		return isNameTitle(again) == isNameTitle(first) && fieldOf(again) == fieldOf(first)
 	})
 }
 

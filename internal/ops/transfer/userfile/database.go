@@ -26,18 +26,22 @@ func isNull(text string) bool {
 var (
 	// PostgreSQL's bytea begins with \x, and each pass through COPY doubles the backslash.
 	hexBytes = regexp.MustCompile(`^(?:\\+x((?:[[:xdigit:]]{2})*)|[Xx]'((?:[[:xdigit:]]{2})*)')$`)
-	// MySQL prints bytes like this, but so do people who write text such as 0xC0FFEE.
-	hexNumber = regexp.MustCompile(`^0x((?:[[:xdigit:]]{2})*)$`)
 	// MySQL's JSON functions write bytes like this.
 	base64Bytes = regexp.MustCompile(`^base64:type\d+:([\w+/=\n]*)$`)
-	omittedBlob = regexp.MustCompile(`^(\[BLOB( - .*)?\]|BLOB)$`)
 
 	// The clients of SQL databases draw these lines around a table, and count its rows below it.
 	tableFrame = regexp.MustCompile(`^\s*([-+|]*---[-+|]*|\(\d+ rows?\)|\d+ rows? in set.*)\s*$`)
 )
 
+func isTableFrame(line string) bool {
+	return (strings.Contains(line, "---") || strings.Contains(line, " row")) && tableFrame.MatchString(line)
+}
+
 // decodeBytes returns the content of a binary column, if text is unmistakably one.
 func decodeBytes(text string) (content []byte, ok bool) {
+	if !strings.ContainsAny(text, `\':`) { // this saves two searches in nearly every cell
+		return nil, false
+	}
 	if m := hexBytes.FindStringSubmatch(text); m != nil {
 		content, err := hex.DecodeString(m[1] + m[2])
 		return content, err == nil
@@ -49,9 +53,15 @@ func decodeBytes(text string) (content []byte, ok bool) {
 	return nil, false
 }
 
+// isHexNumber reports whether text is how MySQL prints bytes. But 0xC0FFEE can also be just text.
+func isHexNumber(text string) bool {
+	digits, found := strings.CutPrefix(text, "0x")
+	return found && len(digits)%2 == 0 && isHex(digits)
+}
+
 // decodeHashBytes is decodeBytes for a value that is never a hexadecimal number.
 func decodeHashBytes(text string) (content []byte, ok bool) {
-	if hexNumber.MatchString(text) {
+	if isHexNumber(text) {
 		text = `\x` + text[len("0x"):]
 	}
 	return decodeBytes(text)
@@ -73,9 +83,9 @@ func decodeHash(text string) string {
 func decodeSalt(text, hash string) ([]byte, error) {
 	decode := decodeBytes
 	switch {
-	case hexNumber.MatchString(hash):
+	case isHexNumber(hash):
 		decode = decodeHashBytes
-	case hexNumber.MatchString(text):
+	case isHexNumber(text):
 		return nil, errors.New(`the salt begins with 0x, so it may be text or binary: export it as \x and its bytes in hexadecimal`)
 	case isNull(text):
 		return nil, errors.New("the salt is a quoted NULL, so it may be text or missing: export a missing salt as an empty value")
@@ -94,7 +104,7 @@ func checkSpelling(f field, text string) error {
 		return errors.New("the password is a quoted NULL: leave the user out, or rename password to plain_password if that is its password")
 	case isBinary && (f == nameField || f == passwordField):
 		return fmt.Errorf("the %v is from a binary column: export it as text, or name the column password_hash if it holds hashes", f)
-	case omittedBlob.MatchString(text) && f != nameField && f != plainField:
+	case (text == "BLOB" || strings.HasPrefix(text, "[BLOB")) && f != nameField && f != plainField:
 		return fmt.Errorf(`the export has left out the binary %v: export it as \x and its bytes in hexadecimal`, f)
 	}
 	return nil

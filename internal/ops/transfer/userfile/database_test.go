@@ -149,7 +149,8 @@ func TestNotes(t *testing.T) {
 	} {
 		r := userfile.NewReader(strings.NewReader(expand(file)))
 		all := slices.Collect(r.Users)
-		if got := strings.Join(r.Notes, "\n"); len(all) == 0 || r.Err() != nil || !strings.Contains(got, want) || (want == "" && got != "") {
+		got := strings.Join(r.Notes, "\n")
+		if len(all) == 0 || r.Err() != nil || !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: got the notes %q and %v, want %q", file, got, r.Err(), want)
 		}
 	}

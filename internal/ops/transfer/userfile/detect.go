@@ -87,13 +87,14 @@ func (r *Reader) detectLines(lines *lineReader) (func() (row, error), error) {
 			return rows.next, rows.readHeader(line, r.ignore)
 		}
 		switch {
-		case strings.HasPrefix(line, "#") || strings.Trim(line, separators+`" `) == "" || tableFrame.MatchString(line):
+		case strings.HasPrefix(line, "#") || strings.Trim(line, separators+`" `) == "" || isTableFrame(line):
 		case strings.Contains(line, ":") && (auth.LooksHashed(line) || !strings.ContainsAny(line, separators)):
 			lines.unread()
 			return func() (row, error) { return nextPasswordLine(lines) }, nil
 		default:
 			return nil, invalid("line %d is neither name:hash nor JSON, and CSV must begin with a header such as "+
-				"username,password or user_id,password_hash,salt: add the names of the columns, or delete the lines above them", lines.number)
+				"username,password or user_id,password_hash,salt: "+
+				"add the names of the columns, or delete the lines above them", lines.number)
 		}
 	}
 }

@@ -132,9 +132,11 @@ func parseFlag(text string) (bool, error) {
 
 const sha256Name = "SHA-256"
 
+func isHex(text string) bool { return strings.Trim(text, "0123456789abcdefABCDEF") == "" }
+
 // digestName returns the usual algorithm for a hexadecimal digest of this size, or "".
 func digestName(text string) string {
-	if strings.Trim(text, "0123456789abcdefABCDEF") != "" {
+	if !isHex(text) {
 		return ""
 	}
 	return map[int]string{32: "MD5", 40: "SHA-1", 56: "SHA-224", 64: sha256Name, 96: "SHA-384", 128: "SHA-512"}[len(text)]

@@ -65,7 +65,7 @@ type row struct {
 type Reader struct {
 	// Ignored lists the first few columns or fields that have no meaning here.
 	Ignored []string
-	// Notes describes what may not work as it did before. Each note is a constant, and appears once.
+	// Notes describes what may not work as it did before. Each is a constant, and appears once.
 	Notes []string
 
 	next     func() (row, error) // an error, including io.EOF, ends the file
