@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
@@ -170,6 +171,8 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 		})
 	case userfile.Matches(start):
 		return nil, nil, errors.New("this is a list of users; import it into a running broker with rocketmqtt users import")
+	case textfile.CheckPasted(start) != nil:
+		return nil, nil, textfile.CheckPasted(start)
 	case !exportfile.Matches(start):
 		return nil, nil, errors.New("this is not an export, a mosquitto.db or a dynamic-security.json, or it is truncated; " +
 			"for the archive of a backup, use rocketmqtt restore")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
@@ -122,6 +123,14 @@ func (p *passwdRun) hash(password string) (string, error) {
 
 // edit returns the new contents of the file, and what happened to the user.
 func (p *passwdRun) edit(old []byte, hash string) (next []byte, done string, err error) {
+	// Editing other bytes than the broker reads would damage the file, or miss the user.
+	old, err = textfile.Decode(p.File, old)
+	if err == nil {
+		err = textfile.CheckLines(p.File, old)
+	}
+	if err != nil {
+		return nil, "", err
+	}
 	if p.Convert {
 		next, err = p.hashPlainText(old)
 		return next, "", err

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
@@ -84,10 +83,6 @@ func promptLikeMosquitto(in *os.File, out io.Writer) (string, error) {
 // because hashing them again would lock their users out. It refuses other hashes, because anyone
 // who has seen such a hash could then use it as the password.
 func (p *passwdRun) hashPlainText(old []byte) (next []byte, err error) {
-	old, err = textfile.Decode(p.File, old)
-	if err != nil {
-		return nil, err
-	}
 	number := 0
 	for line := range bytes.Lines(old) {
 		number++

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -30,6 +32,9 @@ func readText(path string, maxBytes int64) ([]byte, error) {
 // parsePasswords parses a password file. It skips invalid lines as mosquitto does, and describes
 // them with their file name and line number.
 func parsePasswords(path string, b []byte) (p *auth.Passwords, skipped []string) {
+	if err := textfile.CheckLines(path, b); err != nil {
+		skipped = append(skipped, err.Error())
+	}
 	p, invalid := auth.SalvagePasswords(b)
 	for _, at := range invalid {
 		skipped = append(skipped, fmt.Sprintf("%s:%d: %v", path, at.Line, at.Err))
@@ -43,9 +48,17 @@ func loadJWTKeys(c *config.Config) (*auth.Keys, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A file that is usable as it is must not gain keys by being decoded.
+	if keys, err := auth.ParseKeys(b); err == nil {
+		return keys, nil
+	}
+	b, err = certs.DecodePEM(c.JWT.KeyFile, b)
+	if err != nil {
+		return nil, err
+	}
 	keys, err := auth.ParseKeys(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.JWT.KeyFile, err)
+		return nil, fmt.Errorf("%s: %w", c.JWT.KeyFile, cmp.Or(textfile.CheckPasted(b), err))
 	}
 	return keys, nil
 }
@@ -98,7 +111,7 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	u, err := operator.ParseUsers(b)
 	var at *auth.LineError
 	if errors.As(err, &at) {
-		return nil, fmt.Errorf("%s:%d: %w", c.Console.UsersFile, at.Line, at.Err)
+		return nil, cmp.Or(textfile.CheckLines(c.Console.UsersFile, b), fmt.Errorf("%s:%d: %w", c.Console.UsersFile, at.Line, at.Err))
 	}
 	return u, err
 }

@@ -63,7 +63,8 @@ func (n *Node) openLists() error {
 			return fmt.Errorf("load %s: %w", l.name, err)
 		}
 		if size := l.of(n).Discarded(); size > 0 {
-			n.log.Warn("discarding an incomplete write at the end of a list", "file", l.file, "bytes", size)
+			n.log.Warn("discarding an incomplete write at the end of a list", "file", l.file, "bytes", size,
+				"hint", "repeat the last change; if you edited the file, its last line lacked a line feed")
 		}
 	}
 	return nil

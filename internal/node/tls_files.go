@@ -75,9 +75,18 @@ func loadClientCAs(l *config.Listener) ([]*x509.Certificate, error) {
 	return cas, asKeyError(err)
 }
 
+// readCRLs returns the contents of a CRL file, in DER or as PEM in UTF-8.
+func readCRLs(path string) ([]byte, error) {
+	b, err := textfile.Read(path, maxPasswordFileSize)
+	if err != nil || certs.IsDER(b) {
+		return b, err
+	}
+	return certs.DecodePEM(path, b)
+}
+
 // loadCRLs reads the revocation lists at path, which must be signed by the listener's client CAs.
 func loadCRLs(path string, l *config.Listener) (*auth.Revoked, error) {
-	b, err := textfile.Read(path, maxPasswordFileSize)
+	b, err := readCRLs(path)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -82,11 +83,22 @@ func (v *validator) warn(key, format string, args ...any) {
 	v.Warnings = append(v.Warnings, config.KeyError{Key: key, Err: fmt.Errorf(format, args...)})
 }
 
+// warnOf records a non-nil err as a warning about the given key.
+func (v *validator) warnOf(key string, err error) {
+	if err != nil {
+		v.warn(key, "%v", err)
+	}
+}
+
 func (v *validator) checkJWTKeys() {
 	c := v.cfg
 	if c.JWT.KeyFile != "" {
 		if keys, err := loadJWTKeys(c); v.check("jwtKeyFile", err) && keys.Weak() > 0 {
 			v.warn("jwtKeyFile", "some keys are ignored, because %s", auth.WeakKeyHint)
+		}
+		text, _ := textfile.Read(c.JWT.KeyFile, config.MaxFileSize) // any error is reported above
+		if _, err := auth.ParseKeys(text); err == nil {
+			v.warnOf("jwtKeyFile", certs.CheckBlocks(c.JWT.KeyFile, text))
 		}
 	}
 	if c.JWT.SecretFile == "" {
@@ -101,6 +113,7 @@ func (v *validator) checkJWTKeys() {
 		v.warn("jwtSecretFile", "a secret of %d bytes can be brute-forced from a token: use at least %d random bytes",
 			len(secret), minBytes)
 	}
+	v.warnOf("jwtSecretFile", textfile.CheckSecret(c.JWT.SecretFile, secret))
 	v.warnIfWorldReadable("jwtSecretFile", c.JWT.SecretFile)
 }
 
@@ -109,6 +122,9 @@ func (v *validator) checkConsoleUsers() {
 	users, err := loadConsoleUsers(v.cfg)
 	if !v.check("consoleUsers", err) {
 		return
+	}
+	if text, err := readText(path, config.MaxFileSize); err == nil {
+		v.warnOf("consoleUsers", textfile.CheckLines(path, text))
 	}
 	if users.Count() == 0 {
 		v.warn("consoleUsers", "%s has no users: add one with rocketmqtt passwd --role operator %s USER", path, path)

@@ -87,8 +87,14 @@ func (v *validator) checkTLS(l *config.Listener) {
 			v.warn(e.Name, "%v; clients get no intermediate certificates from there", e.Err)
 		}
 	}
+	if e, ok := errors.AsType[*certs.Error](tlsFiles(l).SkippedBlock()); ok {
+		v.warn(e.Name, "%v", e.Err)
+	}
 	if !l.TLS.HasClientCAs() || l.TLS.CRLFile == "" {
 		return
+	}
+	if text, err := readCRLs(l.TLS.CRLFile); err == nil {
+		v.warnOf(l.Key("crlFile"), certs.CheckBlocks(l.TLS.CRLFile, text))
 	}
 	if crls, err := loadCRLs(l.TLS.CRLFile, l); v.check(l.Key("crlFile"), err) && crls.Expired(time.Now()) {
 		v.warn(l.Key("crlFile"), "a CRL in %s has expired: fetch a new one; its revocations still apply", l.TLS.CRLFile)

@@ -9,6 +9,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 )
 
 // A journal has one entry per line. Its first line, the header, holds a seal: the size and the
@@ -130,18 +132,21 @@ type scanner struct {
 	firstBad int  // the number of the first invalid line, or 0
 	finished bool // an invalid line was written up to its end
 	zeros    bool // an invalid line contains zeros
+
+	edit string // what an editor has done to the first invalid line, if that is evident
 }
 
 func (s *scanner) take(line []byte) {
 	s.number++
 	text, complete := line[:len(line)-1], line[len(line)-1] == '\n'
 	if s.number == 1 && complete && s.takeHeader(string(text)) {
+		s.edit = textfile.DescribeChange(line)
 		return
 	}
 	switch {
 	case !complete || !s.apply(text):
 		if s.firstBad == 0 {
-			s.firstBad = s.number
+			s.firstBad, s.edit = s.number, describeEdit(line)
 		}
 		s.torn += int64(len(line))
 		// If the text of an incomplete line is valid, its line feed was overwritten.
@@ -153,6 +158,17 @@ func (s *scanner) take(line []byte) {
 			s.verified = s.written
 		}
 	}
+}
+
+func describeEdit(line []byte) string {
+	switch {
+	case len(bytes.TrimSpace(line)) == 0:
+		return "it is blank"
+	case bytes.HasSuffix(line, []byte("\r")):
+		return textfile.DescribeChange(line)
+	}
+	// Any other CR may be damage.
+	return textfile.DescribeChange(bytes.ReplaceAll(line, []byte("\r"), nil))
 }
 
 // takeHeader reports whether a line is a header, even a damaged one.
@@ -177,6 +193,8 @@ func (s *scanner) damage() string {
 	interrupted := !s.finished || (s.zeros && s.header != "")
 	missing := s.sealed.size - s.written.size
 	switch {
+	case s.edit != "" && (s.firstBad == 1 || missing > 0 || !interrupted):
+		return fmt.Sprintf("line %d is invalid, because %s: save the file in UTF-8 with LF, and without blank lines", s.firstBad, s.edit)
 	case s.firstBad > 0 && (missing > 0 || !interrupted):
 		return fmt.Sprintf("line %d is invalid", s.firstBad)
 	case missing > 0:

@@ -15,7 +15,7 @@ import (
 )
 
 type usersImport struct {
-	File string `arg:"" help:"A mosquitto password file, or CSV or JSON from EMQX or a spreadsheet, or - for standard input."`
+	File string `arg:"" help:"mosquitto's password file or dynamic-security.json, CSV or JSON from EMQX or a database, or - for standard input."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -91,6 +91,9 @@ func printUserWarnings(e *Env, w *transfer.UserWarnings) {
 	warn(w.Shadowed, "shadowed by "+w.ShadowedBy+", which decides about a login until you remove the name there")
 	warn(w.Overriding, "the stored user now decides instead of "+w.Overrides+"; change the password with rocketmqtt users set, not passwd")
 	warn(w.Superusers, "is_superuser has no effect here; grant the topics in aclFile")
+	for _, note := range w.Notes {
+		e.note("warning: %s", note)
+	}
 	if len(w.IgnoredColumns) > 0 {
 		e.note("ignored columns: %s", strings.Join(w.IgnoredColumns, ", "))
 	}

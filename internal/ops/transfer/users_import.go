@@ -43,6 +43,7 @@ type UserWarnings struct {
 	Overrides      string    `json:"overrides,omitempty"`
 	AssumedSHA256  int64     `json:"assumedSha256,omitempty"`
 	IgnoredColumns []string  `json:"ignoredColumns,omitempty"`
+	Notes          []string  `json:"notes,omitempty"`
 }
 
 // UserNames counts users, and names the first maxUserNames of them.
@@ -118,7 +119,7 @@ func (im *usersImporter) check(ctx context.Context, file *userfile.Reader) error
 			}
 		}
 	})
-	im.report.IgnoredColumns = file.Ignored
+	im.report.IgnoredColumns, im.report.Notes = file.Ignored, file.Notes
 	return cmp.Or(ctx.Err(), file.Err(), refusal)
 }
 
