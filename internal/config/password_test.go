@@ -25,7 +25,7 @@ func TestPasswordKey(t *testing.T) {
 		if strings.Join(l.Methods, ",") != tt.want || !slices.Equal(l.BindAddress, []string{"*"}) || c.Auth.Password != "s3cret" {
 			t.Errorf("%q: methods %v on %v, password %q; want %s", tt.set, l.Methods, l.BindAddress, c.Auth.Password, tt.want)
 		}
-		if shown := fmt.Sprint(*r, c.Review(), SharedValues(c, c)); strings.Contains(shown, "s3cret") {
+		if shown := fmt.Sprint(*r, c.Review(func(string) bool { return false }), SharedValues(c, c)); strings.Contains(shown, "s3cret") {
 			t.Errorf("%q: the password is shown: %s", tt.set, shown)
 		}
 	}
