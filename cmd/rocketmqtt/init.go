@@ -92,8 +92,8 @@ func (c *initCommand) path(name string) string { return filepath.Join(c.Conf, na
 
 // source returns the flags with which the broker loads the files in conf, which may be empty.
 func (c *initCommand) source(conf string) *source {
-	s := &source{Conf: conf, DataDir: c.DataDir, located: true, service: c.service}
-	if c.service != nil && c.DataDir == "" {
+	s := &source{Conf: conf, located: true, service: c.service}
+	if c.service != nil {
 		s.workDir = c.service.WorkingDirectory
 	}
 	return s
@@ -107,7 +107,7 @@ func (c *initCommand) isSetUp() bool {
 // create writes all files or none.
 func (c *initCommand) create(stdout io.Writer) (err error) {
 	dataDir, _ := c.source("").dataDir() // only conf files can be unreadable
-	dataDir = absolute(dataDir)
+	dataDir = absolute(cmp.Or(c.DataDir, dataDir))
 	if err := cmp.Or(c.checkUnconfigured(), c.checkOutside(dataDir)); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (c *initCommand) checkUnconfigured() error {
 // checkOutside keeps the CA's key out of the broker's own directory, and thus out of its backups.
 func (c *initCommand) checkOutside(dataDir string) error {
 	for _, path := range []string{c.Conf, c.CAKey} {
-		if rel, err := filepath.Rel(dataDir, path); (err == nil && filepath.IsLocal(rel)) || isInside(path, dataDir) {
+		if isBelow(path, dataDir) || isInside(path, dataDir) {
 			return usageError("%s is in the data directory, where every backup would include the private keys\n"+
 				"choose another directory with --conf; in a container, mount a second volume (docs/start/secure.md)", path)
 		}

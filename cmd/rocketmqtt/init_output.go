@@ -87,6 +87,10 @@ func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) stri
 		text += fmt.Sprintf("The broker does not need the CA's key. Keep it where the broker's user cannot read it:\n  %s\n", c.CAKey)
 	}
 
+	if c.service != nil && !c.service.owns(d.DataDir) {
+		text += "The service needs a data directory that belongs to its user. Create it, and add it to\n" +
+			"ReadWritePaths with sudo systemctl edit " + serviceName + ".\n"
+	}
 	if len(c.Host) == 0 && isInContainer() {
 		text += "A container does not know the address that clients connect to, so add it with --renew --host.\n"
 	}

@@ -147,7 +147,7 @@ func (s *source) prepareDataDir(dir string) error {
 	v := s.service
 	if v == nil {
 		v = findService()
-		if v == nil || !strings.HasPrefix(absolute(dir), v.WorkingDirectory+string(filepath.Separator)) {
+		if v == nil || !v.owns(dir) {
 			return nil
 		}
 	}

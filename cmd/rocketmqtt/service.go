@@ -66,6 +66,17 @@ func (v *service) complete(o config.Options) config.Options {
 	return o
 }
 
+// owns reports whether path is in the service's own directory.
+func (v *service) owns(path string) bool {
+	return v.WorkingDirectory != "/" && isBelow(absolute(path), v.WorkingDirectory)
+}
+
+// isBelow is like isInside, but compares only the names, so the files need not exist.
+func isBelow(path, dir string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
 // isInUse reports whether the service has been started or configured. Some people install the
 // package only for its binary.
 func (v *service) isInUse() bool {
