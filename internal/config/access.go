@@ -38,7 +38,9 @@ func (c *Config) DescribeAccess() (who, hint string) {
 	return strings.Join(groups, "; "), hint
 }
 
-func (l *Listener) isLocal() bool { return l.Socket != "" || l.LoopbackOnly || onLoopback(l.BindAddress) }
+func (l *Listener) isLocal() bool {
+	return l.Socket != "" || l.LoopbackOnly || onLoopback(l.BindAddress)
+}
 
 func (l *Listener) describeClients() string {
 	where := "clients on the network"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/conf"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )

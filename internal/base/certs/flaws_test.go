@@ -10,12 +10,12 @@ import (
 
 func TestServerFlaws(t *testing.T) {
 	for want, spoil := range map[string]func(leaf, ca *x509.Certificate){
-		"":                 func(leaf, _ *x509.Certificate) { leaf.DNSNames = []string{"10.0.0.1"} },
+		"":                  func(leaf, _ *x509.Certificate) { leaf.DNSNames = []string{"10.0.0.1"} },
 		"no subjectAltName": func(leaf, _ *x509.Certificate) { leaf.IPAddresses = nil },
-		"need IP:10.0.0.2": func(leaf, _ *x509.Certificate) { leaf.DNSNames = []string{"10.0.0.2"} },
-		"serverAuth":       func(leaf, _ *x509.Certificate) { leaf.ExtKeyUsage = nil },
-		"825 days":         func(leaf, _ *x509.Certificate) { leaf.NotAfter = leaf.NotAfter.Add(day) },
-		"keyCertSign":      func(_, ca *x509.Certificate) { ca.KeyUsage = 0 },
+		"need IP:10.0.0.2":  func(leaf, _ *x509.Certificate) { leaf.DNSNames = []string{"10.0.0.2"} },
+		"serverAuth":        func(leaf, _ *x509.Certificate) { leaf.ExtKeyUsage = nil },
+		"825 days":          func(leaf, _ *x509.Certificate) { leaf.NotAfter = leaf.NotAfter.Add(day) },
+		"keyCertSign":       func(_, ca *x509.Certificate) { ca.KeyUsage = 0 },
 	} {
 		now := time.Now()
 		leaf := &x509.Certificate{

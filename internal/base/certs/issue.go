@@ -110,7 +110,9 @@ func Hosts(c *x509.Certificate) []string {
 }
 
 // IsFromInit reports whether a certificate names a CA of NewCA as its issuer.
-func IsFromInit(c *x509.Certificate) bool { return slices.Contains(c.Issuer.Organization, initOrganization) }
+func IsFromInit(c *x509.Certificate) bool {
+	return slices.Contains(c.Issuer.Organization, initOrganization)
+}
 
 // EncodeCertificate returns a certificate in PEM format.
 func EncodeCertificate(c *x509.Certificate) []byte {

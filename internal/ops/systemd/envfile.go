@@ -58,7 +58,7 @@ func cutQuoted(text string) (value, rest string) {
 		switch {
 		case text[i] == text[0]:
 			return b.String(), text[i+1:]
-		case text[0] == '"' && text[i] == '\\' && i+1 < len(text) && strings.Contains("\"\\`$\n", text[i+1:i+2]):
+		case text[0] == '"' && text[i] == '\\' && i+1 < len(text) && strings.IndexByte("\"\\`$\n", text[i+1]) >= 0:
 			i++
 			if text[i] != '\n' {
 				b.WriteByte(text[i])
