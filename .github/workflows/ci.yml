@@ -19,7 +19,7 @@ jobs:
     name: Lint, packages and tests
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 115
     steps:
       - uses: actions/checkout@v4
         with:
