@@ -19,8 +19,8 @@ type AccessControl struct {
 	origins  *http.CrossOriginProtection
 
 	// Forwarders are the proxies whose X-Forwarded-For header is trusted, so that one client's
-	// failed attempts do not lock out all others behind the same proxy. The field must be set
-	// before the AccessControl is used.
+	// failed attempts do not lock out all others behind the same proxy. Their PrefixHeader is
+	// trusted too. The field must be set before the AccessControl is used.
 	Forwarders listen.Networks
 }
 
@@ -46,12 +46,10 @@ func (ac *AccessControl) wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
 		if err := ac.origins.Check(r); err != nil { // prevents cross-site request forgery
-			(&Fault{
-				Title: "cross-site requests are not allowed", Status: http.StatusForbidden, Detail: err.Error(),
-				Hint: "open the console directly at its own address",
-			}).write(w)
+			crossSiteFault(r, err).write(w)
 			return
 		}
+		w, r = ac.withPrefix(w, r)
 		who, valid, problem := ac.identify(r)
 		if problem != nil {
 			if problem.Status == http.StatusUnauthorized {

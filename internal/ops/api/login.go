@@ -97,6 +97,7 @@ func HasLoginCookie(r *http.Request) bool { return len(r.CookiesNamed(cookieName
 func cookie(r *http.Request, value string, age int) *http.Cookie {
 	secure := r.TLS != nil || strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https")
 	return &http.Cookie{
-		Name: cookieName, Value: value, Path: "/", MaxAge: age, HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode,
+		Name: cookieName, Value: value, Path: PathPrefix(r.Context()) + "/", MaxAge: age,
+		HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode,
 	}
 }

@@ -40,6 +40,9 @@ const (
 	shutdownTimeout = time.Second // grace period for requests in flight
 )
 
+// SocketUser is the name of every caller on the Unix socket.
+const SocketUser = "command"
+
 // Server serves HTTP on a TCP port for browsers and programs, and on a Unix socket for command-line
 // use by the user who owns the process.
 type Server struct {
@@ -80,7 +83,7 @@ func NewServer(access *AccessControl, first http.Handler, log slog.Handler) *Ser
 	s.port = serving(access.wrap(current))
 	s.socket = serving(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// the socket's file mode controls access
-		who := operator.Caller{Name: "command", Role: operator.Operator, From: "this machine"}
+		who := operator.Caller{Name: SocketUser, Role: operator.Operator, From: "this machine"}
 		listen.Authenticated(r.Context())
 		current.ServeHTTP(w, r.WithContext(operator.WithCaller(r.Context(), who)))
 	}))

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -62,6 +63,15 @@ type stream struct {
 	control  *http.ResponseController
 	produces string
 	began    bool // the response header has been sent
+}
+
+// AllowUpload gives the body of an authorized request the timeouts of a streaming route.
+func AllowUpload(w http.ResponseWriter, r *http.Request) {
+	s := &stream{r: new(*r), control: http.NewResponseController(w)}
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{s, r.Body}
 }
 
 // Read implements io.Reader. Errors from setting a deadline are ignored here and in Write, because
