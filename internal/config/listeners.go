@@ -248,3 +248,6 @@ func (c *Config) needsConsolePassword() bool {
 func (c *Config) AcceptsRemoteClients() bool {
 	return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !onLoopback(l.BindAddress) })
 }
+
+// IsOnLoopback reports whether only this machine can reach the listener's port.
+func (l *Listener) IsOnLoopback() bool { return onLoopback(l.BindAddress) }

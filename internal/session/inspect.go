@@ -62,6 +62,9 @@ func (m *Manager) Client(id string) *Client {
 // ID returns the client ID.
 func (c *Client) ID() string { return c.id }
 
+// Principal returns State.Principal, which never changes.
+func (c *Client) Principal() string { return c.principal }
+
 // State returns the client's current state, or false if its connection has ended.
 func (c *Client) State() (State, bool) {
 	oldPassword := c.login.usesOldPassword()
@@ -98,6 +101,22 @@ func (c *Client) Filters() []Filter {
 
 // MayRead returns the decision of the client's rules about receiving messages on a topic.
 func (c *Client) MayRead(name string) acl.Decision { return c.authz.perms.Load().MayRead(name) }
+
+// Permissions returns the client's rules. nil allows everything.
+func (c *Client) Permissions() *acl.Permissions { return c.authz.perms.Load() }
+
+// PossiblePermissions returns the rules that a client gets when it connects with the given ID and
+// user, once for each distinct ACL file that can apply. The result is empty if its credentials can
+// bring their own rules.
+func (m *Manager) PossiblePermissions(client, user string) (anyOf []*acl.Permissions) {
+	for _, rules := range m.possibleRules(user) {
+		anyOf = append(anyOf, rules.For(client, user, nil))
+	}
+	return anyOf
+}
+
+// HasAuthorizer reports whether an authorization server also decides about topics.
+func (m *Manager) HasAuthorizer() bool { return m.opts.Authorizer != nil }
 
 // GroupStates returns the shared subscription groups on this node, in no particular order.
 func (m *Manager) GroupStates() []share.State { return m.groups.States() }

@@ -9,6 +9,7 @@ import (
 type Snapshot struct {
 	Connected     int   // connected sessions
 	Persistent    int   // connected sessions that outlive their connection
+	Consumers     int   // connected sessions of bridges, webhooks and the embedding program
 	Subscriptions int   // subscriptions of the connected sessions
 	Groups        int   // shared subscription groups, including those without a connected member
 	Sending       int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
@@ -38,6 +39,9 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 	s.Connected++
 	if c.expiry != 0 {
 		s.Persistent++
+	}
+	if c.consumer() != nil {
+		s.Consumers++
 	}
 	s.Subscriptions += c.subs.countFiltersLocked()
 	s.Sending += c.out.window.Len()

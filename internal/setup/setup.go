@@ -22,7 +22,7 @@ import (
 
 // The names of the files, besides service.conf.
 const (
-	CAFile           = "ca.crt"
+	CAFile           = certs.InitCAFile
 	CAKeyFile        = "ca.key"
 	CertFile         = "mqtt.crt"
 	KeyFile          = "mqtt.key"

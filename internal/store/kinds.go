@@ -78,6 +78,18 @@ func (k SessionKind) IsConsumer() bool {
 	return k == KindBridge || k == KindWebhook || k == KindProgram
 }
 
+// ConsumerLabel returns what messages call the consumer with the given name, such as "bridge cloud"
+// or "webhook alarms".
+func ConsumerLabel(name string) string {
+	if webhook, ok := strings.CutPrefix(name, WebhookPrefix); ok {
+		return "webhook " + webhook
+	}
+	if subscription, ok := strings.CutPrefix(name, ProgramPrefix); ok {
+		return "the program's subscription " + strconv.Quote(subscription)
+	}
+	return "bridge " + name
+}
+
 // IsHidden reports whether such a session only holds a will, and is not shown to operators.
 func (k SessionKind) IsHidden() bool { return k == KindEvent || k == KindDelayed }
 

@@ -67,6 +67,14 @@ func (c *Chain) Method(name string) Authenticator {
 	return nil
 }
 
+// MethodNames returns the names of the methods, in order.
+func (c *Chain) MethodNames() (names []string) {
+	for _, l := range *c.methods.Load() {
+		names = append(names, l.Name)
+	}
+	return names
+}
+
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 	methods := *c.methods.Load()

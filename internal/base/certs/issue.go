@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -112,6 +113,22 @@ func Hosts(c *x509.Certificate) []string {
 // IsFromInit reports whether a certificate names a CA of NewCA as its issuer.
 func IsFromInit(c *x509.Certificate) bool {
 	return slices.Contains(c.Issuer.Organization, initOrganization)
+}
+
+// InitCAFile is the name under which rocketmqtt init saves its CA, beside the certificate.
+const InitCAFile = "ca.crt"
+
+// InitCA returns the CA from rocketmqtt init that has issued the chain. It returns nil if there is
+// none, or if its file has been removed or replaced.
+func (c Chain) InitCA() *x509.Certificate {
+	if !IsFromInit(c.Leaf()) {
+		return nil
+	}
+	ca, err := ReadCertificate(filepath.Join(filepath.Dir(c.Path), InitCAFile))
+	if err != nil || c.Leaf().CheckSignatureFrom(ca) != nil {
+		return nil
+	}
+	return ca
 }
 
 // EncodeCertificate returns a certificate in PEM format.

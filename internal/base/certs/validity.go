@@ -63,6 +63,9 @@ func newChain(from Source, sent []*x509.Certificate) Chain {
 
 func compareExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
+// Leaf returns the first certificate of the chain.
+func (c Chain) Leaf() *x509.Certificate { return c.links[0] }
+
 // Expiry returns the earliest end of a certificate in the chain.
 func (c Chain) Expiry() time.Time { return slices.MinFunc(c.links, compareExpiry).NotAfter }
 

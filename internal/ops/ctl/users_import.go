@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
@@ -52,7 +51,9 @@ func (c *usersImport) Execute(ctx context.Context, e *Env) error {
 	r := &report.value
 	err = e.report(report, "imported %s: %s created, %s replaced, %s unchanged",
 		termtext.Plural(r.Total-r.Revoked.Count, "user"), number(r.Created), number(r.Replaced), number(r.Unchanged))
-	printUserWarnings(e, &r.UserWarnings)
+	for _, line := range r.Lines() {
+		e.note("%s", line)
+	}
 	return err
 }
 
@@ -73,31 +74,5 @@ func followUsersImport(e *Env, body io.Reader) (report object[transfer.UsersRepo
 			e.note("%s of %s users (%d%%), about %v left",
 				number(done), number(total), 100*done/max(total, 1), left.Truncate(time.Second)+time.Second)
 		}
-	}
-}
-
-func printUserWarnings(e *Env, w *transfer.UserWarnings) {
-	warn := func(about transfer.UserNames, text string) {
-		const examples = 5
-		names := strings.Join(about.Names[:min(len(about.Names), examples)], ", ")
-		if about.Count > examples {
-			names += ", ..."
-		}
-		if about.Count > 0 {
-			e.note("warning: %s (%s): %s", termtext.Plural(about.Count, "user"), names, text)
-		}
-	}
-	warn(w.Revoked, "revoked earlier, and therefore skipped; rocketmqtt users add enrolls a user again")
-	warn(w.Shadowed, "shadowed by "+w.ShadowedBy+", which decides about a login until you remove the name there")
-	warn(w.Overriding, "the stored user now decides instead of "+w.Overrides+"; change the password with rocketmqtt users set, not passwd")
-	warn(w.Superusers, "is_superuser has no effect here; grant the topics in aclFile")
-	for _, note := range w.Notes {
-		e.note("warning: %s", note)
-	}
-	if len(w.IgnoredColumns) > 0 {
-		e.note("ignored columns: %s", strings.Join(w.IgnoredColumns, ", "))
-	}
-	if w.AssumedSHA256 > 0 {
-		e.note("hexadecimal hashes were read as SHA-256; test one login, because PBKDF2 from EMQX looks the same and does not work")
 	}
 }

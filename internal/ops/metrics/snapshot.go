@@ -67,6 +67,9 @@ type Snapshot struct {
 	Store      *local.Stats // nil on RocketMQ
 	OnRocketMQ bool
 
+	Consumers   int64 // the connected sessions of bridges, webhooks and the embedding program
+	ConsumerLag int64 // the largest lag of a bridge or webhook
+
 	series map[string][]series // has a key for every counter and gauge
 }
 
@@ -86,6 +89,11 @@ func (s Sources) Snapshot() *Snapshot {
 		s.RocketMQ = &r
 	}
 	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, series: map[string][]series{}}
+	snapshot.Consumers = int64(s.Clients.Consumers)
+	for i := range s.Bridges {
+		snapshot.ConsumerLag = max(snapshot.ConsumerLag, s.Bridges[i].Lag)
+	}
+
 	for _, f := range families() {
 		if f.histogram == nil {
 			var all []series
