@@ -35,7 +35,8 @@ func listenKeys() []Key {
 				"The certificate's common name is then the user name for login=certificate."),
 		key(ConnectConf, "forwardedForTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Forwarders },
 			"HTTP proxies whose X-Forwarded-For header is trusted as the client's address on the WebSocket ports and the "+
-				"console. The header is ignored if any other peer sends it."),
+				"console. They may also serve the console under the path in X-Forwarded-Prefix. "+
+				"The headers are ignored if any other peer sends them."),
 		key(ConnectConf, "enableTlsSever", "false", bools(), func(c *Config) *bool { return &c.TLS.Enabled },
 			"Enables the TLS listeners, mqttTlsPort and mqttWssPort. Both enableTlsServer and the Java proxy's enableTlsSever work.",
 			java, alias("enableTlsServer"),

@@ -88,7 +88,7 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 	case c.state != Connected:
 		h.For, h.Remedy, h.Silent, h.Failing = "a connection to "+c.address, c.downRemedy(false), down, down
 	case aside >= 0:
-		h.For, h.Remedy, h.Silent = "another attempt, because it was set aside", asideRemedy+m.about.Name, true
+		h.For, h.Remedy, h.Silent = "another attempt, because it was set aside", asideRemedy(m.about.Name), true
 		h.Failing, h.Err = true, c.OldestAside[aside].Reason
 	case c.Rate > 0 && !c.Stalled:
 		h.For = fmt.Sprintf("its turn at %d messages per second", c.Rate)
@@ -101,10 +101,11 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 	return h
 }
 
-const (
-	afterOutage = "this is normal after an outage; if the lag keeps growing, "
-	asideRemedy = "they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "
-)
+const afterOutage = "this is normal after an outage; if the lag keeps growing, "
+
+func asideRemedy(bridge string) string {
+	return "they are retried slowly; fix the cause on the remote broker, or discard them (rocketmqtt bridges discard " + bridge + ")"
+}
 
 func (c *Condition) downRemedy(webhook bool) string {
 	switch {

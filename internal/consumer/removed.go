@@ -83,8 +83,8 @@ func (s *Set) Problems() (all []health.Problem) {
 	for _, c := range s.findUnowned() {
 		if c.ExpiresAt != 0 {
 			name := strings.TrimPrefix(c.Client, store.ConsumerPrefix)
-			text := "bridge " + name + " is no longer configured, but keeps its backlog and collects messages for up to 7 days"
-			all = append(all, health.BridgeRemoved.New(text).WithHint(removedHint(c.Client)))
+			text := store.ConsumerLabel(name) + " is no longer configured, but keeps its backlog and collects messages for up to 7 days"
+			all = append(all, health.BridgeRemoved.New(text).WithHint(removedHint(c.Client)).About(health.ClientSubject, c.Client))
 		}
 	}
 	return all

@@ -244,7 +244,7 @@ func (m *Monitor) status() Status {
 }
 
 func (c *Condition) problems(s *Status) (all []health.Problem) {
-	bridge := "bridge " + s.Name + " "
+	bridge := store.ConsumerLabel(s.Name) + " "
 	if s.Down() {
 		how := "is down"
 		if c.failures.isolated {
@@ -265,7 +265,7 @@ func (c *Condition) problems(s *Status) (all []health.Problem) {
 	if s.SetAside > 0 {
 		first := s.OldestAside[0]
 		text := fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason)
-		all = append(all, health.BridgeMessagesSetAside.New(bridge+text).WithHint(asideRemedy+s.Name))
+		all = append(all, health.BridgeMessagesSetAside.New(bridge+text).WithHint(asideRemedy(s.Name)))
 	}
 	if c.state == Connected && len(c.Refused) > 0 {
 		all = append(all, health.BridgeSubscriptionRefused.New(bridge+fmt.Sprintf("may not subscribe to %q", c.Refused)))
@@ -275,6 +275,9 @@ func (c *Condition) problems(s *Status) (all []health.Problem) {
 	}
 	if c.lastDrop != "" && time.Since(c.droppedAt) < dropProblemTime {
 		all = append(all, health.BridgeDroppedMessages.New(bridge+"dropped a message within the last hour: "+c.lastDrop))
+	}
+	for i := range all {
+		all[i] = all[i].About(health.BridgeSubject, s.Name)
 	}
 	return all
 }

@@ -25,6 +25,16 @@ func (c *certificates) list() []certs.Chain {
 	return nil
 }
 
+// find returns the chain that a key names, or nil.
+func (c *certificates) find(key string) *certs.Chain {
+	for _, chain := range c.list() {
+		if chain.Name == key {
+			return &chain
+		}
+	}
+	return nil
+}
+
 func (c *certificates) problems() []health.Problem { return certs.Problems(c.list(), time.Now()) }
 
 func (c *certificates) expiries() (all []metrics.Certificate) {

@@ -3,6 +3,7 @@ package node_test
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -42,7 +43,7 @@ func TestTimesFollowTheSystemClock(t *testing.T) {
 			meter.Publish("cmd", "new", 1)
 
 			s.expectTime("startup", a.Overview().Started, -time.Minute)
-			s.expectTime("end of the ban", *a.FindBan("rogue", "").Expires, time.Minute)
+			s.expectTime("end of the ban", *a.FindBan("rogue", "", netip.Addr{}).Expires, time.Minute)
 			c, err := a.Client("meter")
 			testutil.Must(t, err)
 			s.expectTime("connect", c.Connection.Since, -time.Minute)

@@ -106,6 +106,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf, RankOf: n.rankOf,
 	}
 	o.LogLevel, o.Listeners = n.control.logLevel, n.describeListeners()
+	o.Endpoints = func() []admin.Endpoint { return n.describeEndpoints(o.Listeners) }
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
 	if n.embedded != nil {
 		o.Backlogs = n.embedded.Backlogs
@@ -134,7 +135,10 @@ func (n *Node) activateConsole(ctx context.Context) {
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, n.log) }))
 	mux.Handle("/", makeHandlerOnDemand(func() http.Handler {
-		return pages.New(pages.Options{Admin: c.admin, Access: c.access, Node: o.Node, Dial: n.Dial, Log: n.log})
+		return pages.New(pages.Options{
+			Admin: c.admin, Access: c.access, Node: o.Node, Dial: n.Dial, Log: n.log,
+			DescribeKey: keyDescriptions(),
+		})
 	}))
 	c.server.Use(mux)
 	if c.accounts != nil && n.cfg.Console.UsersFile != "" {

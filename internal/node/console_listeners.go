@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -32,6 +33,34 @@ func (n *Node) describeListeners() (all []admin.Listener) {
 		all = append(all, admin.Listener{Service: "metrics", Protocol: "http", Hosts: m.Address, Port: boundPort(n.metrics, m.Port)})
 	}
 	return all
+}
+
+// describeEndpoints adds the current access rules and certificates to a result of
+// describeListeners.
+func (n *Node) describeEndpoints(listeners []admin.Listener) (all []admin.Endpoint) {
+	for _, one := range listeners {
+		switch e := (admin.Endpoint{Listener: one}); {
+		case one.Service == "mqtt":
+			all = append(all, n.describeEndpoint(one))
+		case one.Protocol == "https":
+			e.Certificate = n.certificates.find(consoleCertificate(n.cfg).Name)
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+func (n *Node) describeEndpoint(one admin.Listener) admin.Endpoint {
+	l := n.cfg.Listener(one.Name)
+	e := admin.Endpoint{
+		Listener: one, Methods: n.auth.access[l.Name].chain.MethodNames(), BindsClientID: auth.Binding(l.BindClientID).Enabled(),
+	}
+	e.OnlyLocal = l.Socket != "" || (l.LoopbackOnly && slices.Equal(e.Methods, []string{auth.LoginAnonymous})) || l.IsOnLoopback()
+	if l.TLS.Enabled {
+		e.Certificate = n.certificates.find(l.Key("certFile"))
+		e.NeedsCertificate = l.TLS.RequireClientCert || slices.Equal(e.Methods, []string{auth.LoginCertificate})
+	}
+	return e
 }
 
 // boundPort prefers the port of addr, which may be nil, because the configured one can be 0.

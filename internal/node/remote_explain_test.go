@@ -94,7 +94,7 @@ func TestWebhookIsOperatedThroughAnyNode(t *testing.T) {
 		c.nodes[2].Connect("writer").Publish("fleet/7/set", "on", 1)
 		time.Sleep(5 * time.Second)
 		for _, question := range []string{"fleet/7/set", "--client $bridge/webhook/w"} {
-			c.expectExplanation(question, "CAUSE .*bridge webhook/w is waiting for its server")
+			c.expectExplanation(question, "CAUSE .*webhook w is waiting for its server")
 		}
 
 		for _, n := range c.nodes {

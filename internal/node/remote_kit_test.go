@@ -148,11 +148,21 @@ func (n *operatedNode) expectOutput(line string, patterns ...string) {
 func (n *operatedNode) expectResponse(request string, patterns ...string) {
 	n.t.Helper()
 	words := append(strings.Fields(request), "")
-	req, err := http.NewRequestWithContext(n.t.Context(), words[1], "http://"+n.console+words[2], strings.NewReader(words[3]))
-	testutil.Must(n.t, err)
-	req.SetBasicAuth(words[0], "console-secret")
+	contentType := ""
 	if json.Valid([]byte(words[3])) {
-		req.Header.Set("Content-Type", "application/json")
+		contentType = "application/json"
+	}
+	n.expectResponseTo(words[0], words[1], words[2], contentType, words[3], patterns...)
+}
+
+// expectResponseTo is like expectResponse, for any body.
+func (n *operatedNode) expectResponseTo(user, method, path, contentType, content string, patterns ...string) {
+	n.t.Helper()
+	req, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.console+path, strings.NewReader(content))
+	testutil.Must(n.t, err)
+	req.SetBasicAuth(user, "console-secret")
+	if contentType != "" {
+		req.Header.Set("Content-Type", contentType)
 	}
 
 	client := http.Client{Transport: &http.Transport{DialContext: memnet.Dialer(n.t), DisableKeepAlives: true}}

@@ -117,3 +117,14 @@ func (n *Node) staleTLSKeys(next *config.Config) (keys []string) {
 	}
 	return keys
 }
+
+// keyDescriptions returns a function that says what a configuration key does.
+func keyDescriptions() func(key string) string {
+	find := config.Declarations()
+	return func(key string) string {
+		if k := find(key); k != nil {
+			return k.Doc
+		}
+		return ""
+	}
+}

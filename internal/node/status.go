@@ -64,6 +64,9 @@ func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
 	if s != nil && st.advanceSchedule(now) {
 		n.console.history.Record(s, now)
 		n.console.history.RecordWaits(n.sessions, now)
+		if a := n.console.active.Load(); a != nil {
+			a.Cluster().RecordTotals(now)
+		}
 	}
 	return s
 }

@@ -164,7 +164,10 @@ func (c *consumer) subject() string {
 	if c.kind == handlerKind {
 		return "subscription " + strconv.Quote(c.name)
 	}
-	return "bridge " + c.label() + " "
+	if c.kind == webhookKind {
+		return "webhook " + c.name + " "
+	}
+	return "bridge " + c.name + " "
 }
 
 func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {

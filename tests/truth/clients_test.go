@@ -96,14 +96,17 @@ func (f *fleet) compareActivity(c *comparison) {
 	}
 	for _, e := range query[admin.EventPage](f, "/events?limit=1000&fold=true").Events {
 		folded[[2]string{e.What, e.Client}] = e.Count
-		row := e.What
+		row := strings.Replace(e.What, "client refused", "connect refused", 1)
 		if e.Count > 1 {
 			row += fmt.Sprint(" ×", e.Count)
 		}
 		if e.By != "" {
-			row += " by " + e.By
+			row += " by the " + strings.Replace(e.By, "server", "broker", 1)
 		}
-		c.shows(page, "%s", strings.TrimSpace(row+" "+e.Client))
+		if e.ByOperator {
+			row += " by an operator " + e.About
+		}
+		c.shows(strings.ToLower(page), "%s", strings.ToLower(strings.TrimSpace(row+" "+e.Client)))
 	}
 	c.equal("events", each, f.events)
 	c.equal("folded events", folded, f.events)

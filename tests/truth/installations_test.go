@@ -102,7 +102,7 @@ func useWrongProtocol(in *installation) {
 			in.t.Fatal("the connection was accepted")
 		}
 	}
-	in.says("10 connect attempts by 1 client were refused", "top")
+	in.says("10 connect attempts by a client at 127.0.0.1 were refused", "top")
 }
 
 func forgetConf(in *installation) {

@@ -163,18 +163,18 @@ func (f *fleet) compareRates(c *comparison, r *admin.Rates, asked, answered time
 // compareOverviewPage takes the rates from the API, which compareOverview has checked.
 func (f *fleet) compareOverviewPage(c *comparison) {
 	page, o, want := f.page("/"), query[admin.Overview](f, "/overview"), f.totals()
-	c.shows(page, "Clients online %d %d persistent sessions, %d offline", want.online, want.sessions, want.offline)
-	c.shows(page, "Unacknowledged %d", want.unacknowledged)
-	c.shows(page, "Catching up %d", want.behind)
-	c.equal("the page says healthy", strings.Contains(page, "This node is healthy"), f.problems == nil)
+	c.shows(page, "Devices online %d %d offline with a session", want.online, want.offline)
+	c.shows(page, "Largest lag %d", o.Lag)
+	c.equal("the page says that nobody is behind", strings.Contains(page, "nobody is behind"), want.behind == 0)
+	c.equal("the page says healthy", strings.Contains(page, "The broker is healthy"), f.problems == nil)
 	for _, p := range o.Problems {
-		c.shows(page, "Details %s", p.Name)
+		c.equal("the page has "+p.Name, strings.Contains(f.get(f.console, "/"), `data-problem="`+p.Name+`"`), true)
 	}
 	for label, rate := range map[string]float64{
 		"Messages in": o.Rates.Received, "Messages out": o.Rates.Sent, "Connects refused": o.Rates.Refused,
-		"publishes refused": o.Rates.PublishesRefused, "messages dropped": o.Rates.Dropped,
+		"publishes refused:": o.Rates.PublishesRefused, "messages dropped:": o.Rates.Dropped,
 	} {
-		shown := -1.0
+		shown := -float64(one(!strings.HasSuffix(label, ":"))) // those are left out if they are 0
 		if m := regexp.MustCompile(label + ` <?([0-9.]+) ?/s`).FindStringSubmatch(page); m != nil {
 			shown, _ = strconv.ParseFloat(m[1], 64)
 		}
@@ -215,7 +215,7 @@ func (f *fleet) compareStorage(c *comparison) {
 	in, _ := f.traffic()
 	c.between("records", float64(log.Messages), float64(in.acknowledged-len(f.counted["publishesRefused"])), math.Inf(1))
 	c.equal("records, as in the metrics", log.Messages, f.metrics()["store_next_offset"])
-	c.shows(page, "%d records, including session changes", log.Messages)
+	c.shows(page, "%d records", log.Messages)
 	c.shows(page, "nothing has been deleted")
 	c.shows(page, "Retained %d messages", f.retained)
 	c.shows(f.page("/groups"), "$share/workers/fleet/jobs Rewind… 2 members, 0 unacknowledged, no lag.")

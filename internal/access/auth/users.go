@@ -75,7 +75,7 @@ func (u *Users) verify(r *Request) (Identity, Result) {
 // rotation, and another one would lock out the devices that have not.
 var errWrongUserPassword = &HintError{
 	Err: errors.New("the password is wrong or has been replaced"),
-	Hint: "give the client its user's current password; rocketmqtt users show USER says when that was set. " +
+	Hint: "give the client its user's current password (rocketmqtt users show USER says when that was set). " +
 		"If it is lost, see docs/guides/provisioning.md#a-wrong-password",
 }
 

@@ -243,7 +243,7 @@ var (
 	})
 	PublishesRefused = Clients.declare(Kind{
 		Name: "PublishesRefused",
-		Hint: "run rocketmqtt explain with the topic to see the rule or limit",
+		Hint: "check the rule or limit that refuses the topic (rocketmqtt explain TOPIC)",
 	})
 	SubscriptionsRefused = Clients.declare(Kind{
 		Name: "SubscriptionsRefused",

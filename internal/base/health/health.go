@@ -7,6 +7,9 @@
 //   - If events begin and end it, the component calls Tracker.Raise and Tracker.Clear.
 //   - If it follows from the component's state, the component calls Tracker.AddSource.
 //   - If it is the reason why the node refuses work, the component returns it in an Error.
+//
+// If the console can do what a hint advises, the hint gives the command in parentheses, as in
+// "disconnect it (rocketmqtt clients disconnect ID)". The console shows a button instead.
 package health
 
 import "errors"
@@ -19,7 +22,32 @@ type Problem struct {
 	Hint     string `json:"hint,omitempty" doc:"A suggested remedy."`
 	Link     string `json:"link,omitempty" doc:"The path of the console page that shows the details."`
 	Critical bool   `json:"critical,omitempty" doc:"The node is not serving clients, or is not accepting messages."`
+
+	Subject Subject `json:"subject,omitzero" doc:"The client, user, group or bridge that the text names. Absent if the problem is one of the node."`
 }
+
+// Subject is what a problem affects. If it affects several, this is the worst or the latest case.
+type Subject struct {
+	Kind  string `json:"kind" enum:"client,user,group,bridge" doc:"What name identifies."`
+	Name  string `json:"name" doc:"The client ID, the user name, the filter of the group, or the name of the bridge or webhook. It is cut at 256 bytes."`
+	User  string `json:"user,omitempty" doc:"The user name that a refused client has sent."`
+	Cause string `json:"cause,omitempty" enum:"credentials,ban" doc:"Why the client was refused, if it is one of these reasons."`
+	Topic string `json:"topic,omitempty" doc:"The topic or filter that was refused."`
+}
+
+// The values of Subject.Kind.
+const (
+	ClientSubject = "client"
+	UserSubject   = "user"
+	GroupSubject  = "group"
+	BridgeSubject = "bridge"
+)
+
+// The values of Subject.Cause.
+const (
+	WrongCredentials = "credentials"
+	Banned           = "ban"
+)
 
 // Is reports whether p is of the given kind.
 func (p Problem) Is(k *Kind) bool { return p.Name == k.Name }
@@ -36,6 +64,12 @@ func (p Problem) WithHint(hint string) Problem {
 // WithLink returns p with a link to the console page of its subject.
 func (p Problem) WithLink(link string) Problem {
 	p.Link = link
+	return p
+}
+
+// About returns p with the given kind and name as its subject.
+func (p Problem) About(kind, name string) Problem {
+	p.Subject = Subject{Kind: kind, Name: name}
 	return p
 }
 

@@ -72,7 +72,7 @@ var groups = [groupCount]struct {
 	Reloads:       {link: "/settings"},
 	Bridges:       {link: "/bridges"},
 	Users:         {link: "/settings"},
-	Certificates:  {link: "/settings"},
+	Certificates:  {link: "/connect"},
 	Damage:        {link: "/storage"},
 	Configuration: {link: "/settings"},
 	Clients:       {link: "/activity"},

@@ -49,7 +49,8 @@ type Options struct {
 	Bans     *ban.List
 	Log      *slog.Logger
 
-	Listeners []Listener // may be nil
+	Listeners []Listener        // may be nil
+	Endpoints func() []Endpoint // may be nil
 
 	LogLevel *loglevel.Override // applies to Log
 

@@ -7,12 +7,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
+// ActionDone is the Reason of the event for an action that has succeeded.
+const ActionDone = "done"
+
 // audit records an operator's action in the log and on the Activity page. ctx identifies the
 // caller, and err is nil if the action succeeded.
 func (a *Admin) audit(ctx context.Context, action, about string, err error) {
 	// the value comes from the request and may be megabytes long
 	about = fmt.Sprintf("%.1024s", about)
-	result := "done"
+	result := ActionDone
 	if err != nil {
 		result = fmt.Sprintf("%.1024s", err)
 	}
@@ -24,7 +27,7 @@ func (a *Admin) audit(ctx context.Context, action, about string, err error) {
 		who.From += " via " + who.Via
 	}
 	a.opts.Log.Info("operator", fields...)
-	a.opts.History.RecordAction(Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})
+	a.opts.History.RecordAction(Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result, ByOperator: true})
 }
 
 // auditPublish limits the log lines of a back end, which may publish 1,000 times per second.

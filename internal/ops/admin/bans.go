@@ -68,9 +68,9 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 	return page
 }
 
-// FindBan returns a ban that applies to a client ID or a user, or nil if there is none.
-func (a *Admin) FindBan(client, user string) *Ban {
-	if b := a.opts.Bans.Check(client, user, netip.Addr{}); b != nil {
+// FindBan returns a ban that applies to a client ID, a user or an address, or nil if there is none.
+func (a *Admin) FindBan(client, user string, address netip.Addr) *Ban {
+	if b := a.opts.Bans.Check(client, user, address); b != nil {
 		return new(a.banOf(b))
 	}
 	return nil

@@ -43,6 +43,8 @@ type ClientQuery struct {
 	After string `query:"after" doc:"The value of next from the previous page."`
 	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of clients."`
 	Brief bool   `query:"brief" doc:"Do not ask other nodes for their clients' connections, unless a filter or the order needs them. This makes a long list faster."`
+
+	maxTime time.Duration // see WithSearchTime
 }
 
 const (
@@ -124,6 +126,8 @@ type clientListing struct {
 	rank      func(*session.State) int64
 	after     clientCursor
 	limit     int
+	maxTime   time.Duration   // for all scans of the store together; if 0, each has its own limit
+	deadline  time.Time       // the end of maxTime, once the scans have begun
 	connected map[string]bool // the IDs of all clients of this node
 	rows      []clientRow     // candidates for the page
 	end       *clientKey      // see endAt
@@ -153,7 +157,7 @@ func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 }
 
 func (a *Admin) newClientListing(q *ClientQuery) (l *clientListing, err error) {
-	l = &clientListing{a: a, order: cmp.Or(q.Sort, SortByID), limit: min(max(q.Limit, 1), MaxPageSize)}
+	l = &clientListing{a: a, order: cmp.Or(q.Sort, SortByID), limit: min(max(q.Limit, 1), MaxPageSize), maxTime: q.maxTime}
 	l.rank = l.rankOf(l.order)
 	if l.rank == nil {
 		return nil, errInvalidClientQuery("sort", l.order,
@@ -195,6 +199,9 @@ func (l *clientListing) list() (p *ClientPage, err error) {
 			l.insert(row)
 		}
 	}
+	if l.maxTime > 0 {
+		l.deadline = time.Now().Add(l.maxTime)
+	}
 	if err := l.addHolders(); err != nil {
 		return nil, err
 	}
@@ -209,7 +216,7 @@ func (l *clientListing) list() (p *ClientPage, err error) {
 	}
 	if !l.isFirstPage() || p.Next != "" {
 		p.Total, p.TotalIs, err = l.countClientsLocked(online)
-		p.Total += l.unstored
+		p.Total = max(p.Total+l.unstored, len(p.Clients))
 	}
 	return p, err
 }
@@ -295,7 +302,8 @@ func (l *clientListing) addStored() error {
 // out, scanStored returns the client ID after which to continue.
 func (l *clientListing) scanStored(after string, batch int, limit time.Duration, visit func(*ClientEntry) bool) (string, error) {
 	q := &store.ClientQuery{
-		After: after, Prefix: l.prefix, Limit: batch, WithFilters: l.Subscription != "", Deadline: time.Now().Add(limit),
+		After: after, Prefix: l.prefix, Limit: batch, WithFilters: l.Subscription != "",
+		Deadline: cmp.Or(l.deadline, time.Now().Add(limit)),
 	}
 	var e ClientEntry
 	for {

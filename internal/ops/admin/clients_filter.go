@@ -24,6 +24,9 @@ type ClientFilter struct {
 	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter. The ID of a node that has stopped is not an error."`
 	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
 	OldPassword  bool   `query:"oldPassword" doc:"Only connected clients that have logged in with a password that a rotation has replaced."`
+
+	// excludes the sessions for which IsConsumer is true; not a parameter of the API
+	OnlyDevices bool
 }
 
 // clientMatcher is a validated ClientFilter.
@@ -118,12 +121,13 @@ func (m *clientMatcher) allows(s ClientState) bool { return slices.Contains(m.st
 
 // matchOnline returns the state of a connected client, and whether it matches.
 func (m *clientMatcher) matchOnline(c *session.Client) (s session.State, ok bool) {
-	if !m.allows(Online) || !strings.HasPrefix(c.ID(), m.prefix) || !strings.Contains(c.ID(), m.substring) {
+	if !m.allows(Online) || !strings.HasPrefix(c.ID(), m.prefix) || !strings.Contains(c.ID(), m.substring) ||
+		!m.allowsUser(c.ID(), c.Principal()) {
 		return s, false
 	}
 	s, ok = c.State()
 	return s, ok && (m.State != "persistent" || s.Expiry != 0) && (!m.OldPassword || s.OldPassword) &&
-		allowsValue(m.User, s.Principal) && allowsValue(m.Listener, s.Peer.Listener) &&
+		allowsValue(m.Listener, s.Peer.Listener) &&
 		(m.Address == "" || m.network.Contains(s.Peer.Addr.Addr().Unmap().WithZone(""))) &&
 		(m.Subscription == "" || slices.ContainsFunc(c.Filters(),
 			func(f session.Filter) bool { return m.matchesFilter(s.Client, f.Filter) }))
@@ -136,9 +140,13 @@ func (m *clientMatcher) matchesStored(e *ClientEntry, k *store.ClientInfo) bool 
 	if !k.Persistent && (e.State == Offline || m.State == "persistent") {
 		return false
 	}
-	return m.allows(e.State) && allowsValue(m.User, e.User) && m.storeDecides(k.Persistent) &&
+	return m.allows(e.State) && m.allowsUser(e.ID, e.User) && m.storeDecides(k.Persistent) &&
 		(m.Node == "" || slices.ContainsFunc(m.others, func(n member) bool { return store.RunOf(n.id) == store.RunOf(k.Node) })) &&
 		(m.Subscription == "" || slices.ContainsFunc(k.Filters, func(f string) bool { return m.matchesFilter(e.ID, f) }))
+}
+
+func (m *clientMatcher) allowsUser(client, user string) bool {
+	return allowsValue(m.User, user) && (!m.OnlyDevices || !IsConsumer(client, user))
 }
 
 func allowsValue(wanted, value string) bool { return wanted == "" || wanted == value }

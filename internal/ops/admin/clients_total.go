@@ -61,6 +61,8 @@ func (l *clientListing) countClientsLocked(online int) (int, Accuracy, error) {
 		return 0, "", err
 	case next == "" && l.examined <= cheapCount:
 		return c.total, Exact, nil
+	case next != "" && l.maxTime > 0: // a caller with more time should not get this count
+		return c.total, Minimum, nil
 	case next != "":
 		c.accuracy = Minimum
 	}

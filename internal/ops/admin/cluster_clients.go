@@ -15,6 +15,7 @@ const minClientsPerNode = 100
 // connections. The nodes have to search if the filter or the order depends on the connections, or
 // if the store is out of date.
 func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, error) {
+	q = q.limitedBy(ctx)
 	if c.IsStandalone() {
 		return c.local.Clients(q)
 	}
@@ -77,7 +78,7 @@ func (l *clientListing) searchNodes(ctx context.Context, after string) []Missing
 	limit := min(l.limit, max(minClientsPerNode, 2*l.limit/len(l.others)))
 	missing := l.askNodes(ctx, l.others, connectionQuery{
 		Search: l.Search, Persistent: l.State == "persistent", User: l.User, Address: l.Address, Listener: l.Listener,
-		Subscription: l.Subscription, Sort: l.order, After: after, Limit: limit, OldCredentials: l.OldPassword,
+		Subscription: l.Subscription, Sort: l.order, After: after, Limit: limit, OldCredentials: l.OldPassword, OnlyDevices: l.OnlyDevices,
 	})
 	for _, n := range missing {
 		if l.nodesRank() && !slices.Contains(l.after.unrankedNodes, n.ID) {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -23,6 +24,7 @@ type connectionQuery struct {
 	Limit        int    `json:"limit"`
 
 	OldCredentials bool `json:"oldCredentials,omitempty"` // ClientFilter.OldPassword
+	OnlyDevices    bool `json:"onlyDevices,omitempty"`
 }
 
 type connectionPage struct {
@@ -44,6 +46,7 @@ var opConnections = remote[connectionQuery, connectionPage]{name: "connections",
 
 func (a *Admin) findConnections(ctx context.Context, q connectionQuery) (found connectionPage, _ error) {
 	filter := ClientFilter{Search: q.Search, User: q.User, Address: q.Address, Listener: q.Listener, Subscription: q.Subscription}
+	filter.OnlyDevices = q.OnlyDevices
 	if q.Persistent {
 		filter.State = "persistent"
 	}
@@ -88,4 +91,25 @@ func (c *Cluster) CountConnections(ctx context.Context, user, address string) (c
 		count += a.value.Matches
 	}
 	return count, coverage, err
+}
+
+// ConnectionsOf returns the newest connections of a user on all nodes. Like CountConnections, it
+// does not scan the stored sessions.
+func (c *Cluster) ConnectionsOf(ctx context.Context, user string, limit int) (*ClientPage, error) {
+	answers, coverage, err := opConnections.gather(ctx, c, AllNodes, connectionQuery{User: user, Sort: "newest", Limit: limit})
+	p := &ClientPage{Coverage: coverage}
+	for _, a := range answers {
+		p.Total += a.value.Matches
+		for _, r := range a.value.Clients {
+			e := ClientEntry{ID: r.ID, User: r.User, State: Online, Connection: &r.Connection}
+			if coverage != nil {
+				e.NodeID, e.NodeName = a.node.ID, a.node.Name
+			}
+			p.Clients = append(p.Clients, e)
+		}
+	}
+
+	slices.SortStableFunc(p.Clients, func(a, b ClientEntry) int { return b.Connection.Since.Compare(a.Connection.Since) })
+	p.Clients = p.Clients[:min(len(p.Clients), limit)]
+	return p, err
 }

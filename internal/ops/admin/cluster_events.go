@@ -100,6 +100,8 @@ func (c *Cluster) Events(ctx context.Context, q ClusterEventQuery) (EventPage, e
 	}
 
 	p := EventPage{Events: takeEvents(batches, q.Limit, r.Forward), Coverage: coverage}
+	// A node that does not know this filter has sent the events of all users.
+	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool { return !q.matchesUser(&e) })
 	if r.Forward {
 		p.continueForward(&q.EventQuery, cursor, batches)
 		return p, nil
@@ -200,7 +202,7 @@ func (p *EventPage) continueForward(q *EventQuery, cursor eventCursor, batches [
 	}
 
 	p.Newer = cursor.advance(newer).String()
-	if q.Client+q.Address+q.What == "" { // with a filter, gaps are normal
+	if q.Client+q.User+q.Address+q.What == "" { // with a filter, gaps are normal
 		p.Discarded = max(passed-int64(len(p.Events)), 0)
 	}
 }

@@ -75,7 +75,7 @@ func (c *Cluster) findUserClients(ctx context.Context, name, user string) userCl
 		return found
 	}
 	// The session log also has the clients of nodes that are too old to answer.
-	if found := c.local.findStoredClients(user, Elsewhere, "is connected as"); found.seen {
+	if found := c.local.findStoredClients(ctx, user, Elsewhere, "is connected as"); found.seen {
 		return found
 	}
 
@@ -86,7 +86,7 @@ func (c *Cluster) findUserClients(ctx context.Context, name, user string) userCl
 	if last != nil && last.Client != "" && len(last.Client) < maxText {
 		return userClients{ids: []string{last.Client}, count: 1, how: "is not connected, and was last seen as", seen: true}
 	}
-	found := c.local.findStoredClients(user, Offline, "is not connected, and has a session as")
+	found := c.local.findStoredClients(ctx, user, Offline, "is not connected, and has a session as")
 	found.seen = found.seen || last != nil
 	return found
 }
@@ -122,8 +122,16 @@ func (c *Cluster) findConnectionIDs(ctx context.Context, q connectionQuery) (ids
 }
 
 // findStoredClients searches the store for a limited time.
-func (a *Admin) findStoredClients(user string, state ClientState, how string) userClients {
-	page, err := a.Clients(&ClientQuery{ClientFilter: ClientFilter{User: user, State: string(state)}, Limit: maxNamedClients})
+func (a *Admin) findStoredClients(ctx context.Context, user string, state ClientState, how string) userClients {
+	q := ClientQuery{ClientFilter: ClientFilter{User: user, State: string(state)}, Limit: maxNamedClients}
+	page, err := a.Clients(q.limitedBy(ctx))
+	// many IDs begin with the user name
+	if err == nil && len(page.Clients) == 0 && page.Next != "" {
+		q.Search = user
+		if named, err := a.Clients(q.limitedBy(ctx)); err == nil && len(named.Clients) > 0 {
+			page = named
+		}
+	}
 	if err != nil {
 		return userClients{gap: "the user's sessions could not be searched: " + err.Error()}
 	}

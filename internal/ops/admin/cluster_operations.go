@@ -5,13 +5,13 @@ package admin
 func remoteOperations() []remoteOperation {
 	return []remoteOperation{
 		// One client
-		opLocateClient, opShowClient, opDisconnect, opEndSession, opEvidence, opExplain,
+		opLocateClient, opShowClient, opDisconnect, opEndSession, opEvidence, opExplain, opPermissions,
 
 		// Many clients
 		opDeleteSessions,
 
 		// Lists
-		opConnections, opTop, opGroups, opBridges, opDiscardSetAside,
+		opConnections, opPresence, opTop, opGroups, opBridges, opDiscardSetAside,
 
 		// Events, traces and the node itself
 		opEvents, opStartTrace, opStopTrace, opTraces, opReceivers,

@@ -45,6 +45,7 @@ func TestOperationsNeedTheRightsOfTheirRoutes(t *testing.T) {
 	routes := map[string]string{
 		opLocateClient.name: "get /client", opShowClient.name: "get /client",
 		opDisconnect.name: "post /client/disconnect", opEndSession.name: "delete /client",
+		opPermissions.name: "get /client", opPresence.name: "get /clients",
 		opDeleteSessions.name: "post /sessions/delete",
 		opEvidence.name:       "get /explain", opExplain.name: "get /explain", opReceivers.name: "get /topic",
 		opConnections.name: "get /clients", opTop.name: "get /clients/top", opGroups.name: "get /groups",

@@ -124,6 +124,8 @@ func TotalsOf(nodes []Node) *ClusterTotals {
 
 func (l *Load) add(other *Load) {
 	l.Clients += other.Clients
+	l.Consumers += other.Consumers
+	l.ConsumerLag = max(l.ConsumerLag, other.ConsumerLag)
 	l.Subscriptions += other.Subscriptions
 	l.Behind += other.Behind
 	l.Unacknowledged += other.Unacknowledged

@@ -38,7 +38,16 @@ type Load struct {
 	Lag            int64 `json:"lag" doc:"The largest lag among them, in log records."`
 	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged yet."`
 	Rates          Rates `json:"rates" doc:"The recent traffic."`
+
+	Consumers   int64 `json:"consumers,omitempty" doc:"How many of the clients are bridges, webhooks or subscriptions of an embedding program."`
+	ConsumerLag int64 `json:"consumerLag,omitempty" doc:"The largest lag of a bridge or webhook. Unlike lag, it includes the messages that one has read but not passed on."`
 }
+
+// Devices returns the number of connected clients that are not a part of the broker.
+func (l *Load) Devices() int64 { return max(l.Clients-l.Consumers, 0) }
+
+// LargestLag returns the largest lag of a client, group, bridge or webhook.
+func (l *Load) LargestLag() int64 { return max(l.Lag, l.ConsumerLag) }
 
 const (
 	// Every node reads every announcement, so the problems in one are limited in number and in the
@@ -69,9 +78,7 @@ func (a *Admin) sampleForStatus() sample {
 }
 
 func (c *Cluster) report(o *Overview) NodeReport {
-	r := NodeReport{Version: o.Version, Started: &o.Started, Load: &Load{
-		Clients: o.Clients, Subscriptions: o.Subscriptions, Behind: o.Behind, Lag: o.Lag, Unacknowledged: o.Unacknowledged, Rates: o.Rates,
-	}}
+	r := NodeReport{Version: o.Version, Started: &o.Started, Load: new(o.load)}
 	r.Console, r.ConsoleLocal = c.local.opts.Console, c.local.opts.ConsoleLocal
 	r.SettingsDigest = c.local.sharedSettings().Digest
 	if !c.stopping.Load() { // a node that stops refuses clients, which is not a problem
@@ -126,6 +133,9 @@ func summarizeProblems(all []Problem) []Problem {
 			}
 			if len(p.Hint) > limit { // half a remedy could mislead
 				p.Hint = ""
+			}
+			if s := &p.Subject; len(s.Kind)+len(s.Name)+len(s.User)+len(s.Topic)+len(s.Cause) > limit {
+				p.Subject = health.Subject{}
 			}
 		}
 	}

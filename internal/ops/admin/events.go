@@ -27,6 +27,8 @@ type Event struct {
 	Hint    string    `json:"hint,omitempty" doc:"A suggested remedy."`
 	Count   int       `json:"count" doc:"The number of occurrences. Identical refusals within 10 s are always one event. Other repeats are merged if fold is set or the node runs out of room for events, and the remaining fields then describe the newest one."`
 
+	ByOperator bool `json:"byOperator,omitempty" doc:"The event is an operator's action."`
+
 	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`
 	Last  *time.Time `json:"last,omitempty" doc:"The time of the last occurrence, if there are several."`
 
@@ -51,7 +53,8 @@ const (
 	maxActions     = 1000
 	maxVariants    = 20 // see events.countRepeat
 	repeatWindow   = 10 * time.Second
-	maxText        = 256 // maximum bytes per stored string, because clients control some of them
+	maxText        = 256  // maximum bytes per stored string, because clients control some of them
+	maxAbout       = 1024 // for an action, whose subject can be a result of SummarizeUsers
 )
 
 // events holds the most recent events in memory. Each kind has its own ring, so that a flood of
@@ -343,8 +346,8 @@ func truncate(s string) string {
 func (h *History) RecordAction(e Event) {
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
-	e.Client, e.User, e.About, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.About),
-		cloneTruncated(e.Reason)
+	e.Client, e.User, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.Reason)
+	e.About = strings.ToValidUTF8(strings.Clone(e.About[:min(len(e.About), maxAbout)]), "")
 	h.events.putEventLocked(&h.events.actions, &e)
 }
 

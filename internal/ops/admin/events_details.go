@@ -14,6 +14,7 @@ type details struct {
 	topic, filter string
 	rule          string // the rule that denied the operation
 	hint          string
+	user          string // the name with which a client has failed to log in
 	firstLevel    string // a first-level topic that cannot get a RocketMQ topic
 }
 
@@ -30,6 +31,8 @@ func detailsOf(e *mqtt.Error) (d details) {
 			d.rule = value
 		case "hint":
 			d.hint = value
+		case "user":
+			d.user = value
 		case "err":
 			err, _ := e.LogFields[i+1].(error)
 			first, _ := errors.AsType[store.FirstLevelError](err)

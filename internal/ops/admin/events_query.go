@@ -26,6 +26,9 @@ type EventQuery struct {
 	Before  int64  `json:"before,omitempty"`  // only IDs below this one; 0 starts at the newest
 	Limit   int    `json:"limit"`
 	Fold    bool   `json:"fold,omitempty"` // merge all repeats into the newest one
+
+	// User selects the events of an MQTT user, and the operators' actions on it.
+	User string `json:"user,omitempty"`
 }
 
 // Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
@@ -115,7 +118,15 @@ func (q *EventQuery) matches(e *Event) bool {
 	if q.Address != "" {
 		e.format()
 	}
-	return (q.Client == "" || e.Client == q.Client) && strings.HasPrefix(e.Address, q.Address) && strings.Contains(e.What, q.What)
+	return (q.Client == "" || e.Client == q.Client) && strings.HasPrefix(e.Address, q.Address) && strings.Contains(e.What, q.What) &&
+		q.matchesUser(e)
+}
+
+func (q *EventQuery) matchesUser(e *Event) bool {
+	if e.ByOperator {
+		return allowsValue(q.User, e.About)
+	}
+	return allowsValue(q.User, e.User)
 }
 
 // newestFirstLocked yields the events of all rings, each with its ring.

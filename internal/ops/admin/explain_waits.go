@@ -115,7 +115,7 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 func (e *explainer) checkConsumerSession() bool {
 	for _, b := range e.a.Bridges() {
 		if b.Session == e.id && b.State == "disconnected" && e.a.opts.Sessions.Client(e.id) == nil {
-			return e.stop(fmt.Sprintf("bridge %s is waiting for its session: %s", b.Name, b.Error), runDoctor)
+			return e.stop(fmt.Sprintf("%s is waiting for its session: %s", store.ConsumerLabel(b.Name), b.Error), runDoctor)
 		}
 	}
 	return true
@@ -136,7 +136,7 @@ func (e *explainer) checkConsumers() bool {
 
 		e.needLastMessage()
 		if e.id != "" || e.last != nil {
-			return e.stop(fmt.Sprintf("bridge %s is waiting for %s: %s", b.Name, h.For, h.Err), h.Remedy)
+			return e.stop(fmt.Sprintf("%s is waiting for %s: %s", store.ConsumerLabel(b.Name), h.For, h.Err), h.Remedy)
 		}
 	}
 	return true

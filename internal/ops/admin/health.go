@@ -65,7 +65,7 @@ type dropCause struct {
 var dropCauses = []dropCause{
 	{
 		metric("messages_dropped_total", "full"), "with QoS 0 for clients that read too slowly",
-		"find the slow clients with rocketmqtt top, and publish and subscribe with QoS 1 so that their messages wait",
+		"find the slow clients (rocketmqtt top), and publish and subscribe with QoS 1 so that their messages wait",
 	},
 	{
 		metric("messages_dropped_total", "too_large"), "above a client's Maximum Packet Size",

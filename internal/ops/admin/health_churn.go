@@ -89,5 +89,5 @@ func (c *churn) problems(now time.Time) []Problem {
 	}
 	text := fmt.Sprintf("connections from %s%s keep ending without DISCONNECT: %s, with changing client IDs such as %q",
 		from.host, andOthers(n, "source"), worst.streak, worst.client)
-	return []Problem{health.ShortConnections.New(text).WithLink("/activity?what=" + disconnected)}
+	return []Problem{health.ShortConnections.New(text).WithLink("/activity?what="+disconnected).About(health.ClientSubject, worst.client)}
 }

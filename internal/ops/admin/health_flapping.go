@@ -114,7 +114,8 @@ func (f *flapping) problems(now time.Time) []Problem {
 	if f.untracked > 0 {
 		text += fmt.Sprintf("; %s of further clients could not be tracked", plural(f.untracked, "connect"))
 	}
-	return []Problem{health.Flapping.New(text).WithHint(worst.remedy()).WithLink("/activity?client=" + url.QueryEscape(id))}
+	p := health.Flapping.New(text).WithHint(worst.remedy()).About(health.ClientSubject, id)
+	return []Problem{p.WithLink("/activity?client=" + url.QueryEscape(id))}
 }
 
 func (s streak) String() string {

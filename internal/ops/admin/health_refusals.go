@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
@@ -64,10 +65,16 @@ type refusedKey struct {
 }
 
 type refusedClient struct {
+	refusedKey
 	count                 int64
 	first, last, until    time.Time
 	reason, subject, hint string
+	user                  string
+	code                  mqtt.ReasonCode
 }
+
+// bannedHint is for the refusal of a banned client, whose log line has no hint.
+const bannedHint = "fix or switch off the device, or lift its ban (rocketmqtt bans list)"
 
 // kindOf returns the index in refusalKinds for a report, or false if the report is no refusal.
 func kindOf(what string, d *details) (int, bool) {
@@ -101,7 +108,8 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 		if set.all == nil {
 			set.all = map[refusedKey]*refusedClient{}
 		}
-		c, key.client = &refusedClient{last: now}, cloneTruncated(key.client)
+		key.client = cloneTruncated(key.client)
+		c = &refusedClient{refusedKey: key, last: now}
 		set.all[key] = c
 	}
 	c.count++
@@ -111,6 +119,13 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 	c.until, c.last = now.Add(min(max(2*now.Sub(c.last), minRefusalHold), maxRefusalHold)), now
 	if c.reason != truncate(r.Error.Reason) || c.subject != d.subject() {
 		c.reason, c.subject, c.hint = cloneTruncated(r.Error.Reason), cloneTruncated(d.subject()), cloneTruncated(d.hint)
+	}
+	if user := cmp.Or(d.user, truncate(r.Principal)); c.user != user {
+		c.user = cloneTruncated(user)
+	}
+	c.code = r.Error.Code
+	if c.code == mqtt.Banned {
+		c.hint = bannedHint
 	}
 }
 
@@ -171,7 +186,8 @@ func (rs *refusals) problems(now time.Time) (all []Problem) {
 func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, bool) {
 	var clients int
 	var count int64
-	affected, latest := map[string]int{}, map[string]*refusedClient{} // by reason
+	// by reason
+	affected, attempts, latest := map[string]int{}, map[string]int64{}, map[string]*refusedClient{}
 	// These span clients, because a device may choose a new ID for each attempt.
 	firstAgo, lastAgo := time.Duration(0), maxRefusalHold
 	for _, c := range set.all {
@@ -180,6 +196,7 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		}
 		clients, count = clients+1, count+c.count
 		affected[c.reason]++
+		attempts[c.reason] += c.count
 		if other := latest[c.reason]; other == nil || c.last.After(other.last) {
 			latest[c.reason] = c
 		}
@@ -190,18 +207,70 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 	}
 	var top *refusedClient
 	for reason, c := range latest {
-		if top == nil || cmp.Or(cmp.Compare(affected[reason], affected[top.reason]), cmp.Compare(top.reason, reason)) > 0 {
+		if top == nil || cmp.Or(cmp.Compare(affected[reason], affected[top.reason]), cmp.Compare(attempts[reason], attempts[top.reason]),
+			cmp.Compare(top.reason, reason)) > 0 {
 			top = c
 		}
 	}
-	atLeast := ""
+	text := fmt.Sprintf("%d %s attempts by %s were refused: %s", count, kind.noun, top.describeAs(clients), top.reason)
 	if len(set.all) >= maxRefusedClients {
-		atLeast = "at least "
+		text = "at least " + text
 	}
-	text := fmt.Sprintf("%s%d %s attempts by %s were refused: %s", atLeast, count, kind.noun, plural(clients, "client"), top.reason)
 	if top.subject != "" {
 		text += fmt.Sprintf(", most recently %q", top.subject)
 	}
 	text += andOthers(len(latest), "reason")
-	return kind.problem.New(text).WithHint(top.hint).WithLink("/activity?what=" + url.QueryEscape(kind.what)), true
+	if who := top.describe(); clients > 1 && who != "" {
+		text += "; one of them is " + who
+	}
+
+	p := kind.problem.New(text).WithHint(top.hint).WithLink("/activity?what=" + url.QueryEscape(kind.what))
+	p.Subject = top.asSubject()
+	return p, true
+}
+
+// describe names the client as well as it is known, or returns "".
+func (c *refusedClient) describe() string {
+	switch {
+	case c.client != "" && c.user != "" && c.user != c.client:
+		return fmt.Sprintf("client %q with the user name %q", c.client, c.user)
+	case c.client != "":
+		return fmt.Sprintf("client %q", c.client)
+	case c.user != "":
+		return fmt.Sprintf("user %q", c.user)
+	case c.address.IsValid():
+		return "a client at " + c.address.String()
+	}
+	return ""
+}
+
+// describeAs names the client if it is the only one, and otherwise counts the clients.
+func (c *refusedClient) describeAs(clients int) string {
+	if who := c.describe(); clients == 1 && who != "" {
+		return who
+	}
+	return plural(clients, "client")
+}
+
+func (c *refusedClient) asSubject() health.Subject {
+	s := health.Subject{Kind: health.ClientSubject, Name: c.client, User: c.user, Topic: c.subject, Cause: refusalCause(c.code.String())}
+	switch {
+	case c.client != "":
+		return s
+	case c.user != "":
+		s.Kind, s.Name = health.UserSubject, c.user
+		return s
+	}
+	return health.Subject{}
+}
+
+// refusalCause returns Subject.Cause for the name of a reason code.
+func refusalCause(code string) string {
+	switch code {
+	case mqtt.BadUserNameOrPassword.String():
+		return health.WrongCredentials
+	case mqtt.Banned.String():
+		return health.Banned
+	}
+	return ""
 }

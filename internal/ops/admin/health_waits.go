@@ -80,7 +80,7 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 	} else if t.Holdup != nil && t.Holdup.Err != "" {
 		p.Text += ": " + t.Holdup.Err
 	}
-	return p.WithHint(hint).WithLink(t.link())
+	return p.WithHint(hint).WithLink(t.link()).About(t.culprit())
 }
 
 // describeCause returns what completes "waiting for", and the remedy.
@@ -130,7 +130,7 @@ const (
 func (t *trackedWait) subscriberRemedy(now time.Time) string {
 	switch stalled := t.isStalled(now); {
 	case stalled && t.Group != "":
-		return "restart that member, or run rocketmqtt clients disconnect with its ID, so that the others take over its messages"
+		return "restart that member, or disconnect it (rocketmqtt clients disconnect ID), so that the others take over its messages"
 	case stalled:
 		return "check that its program is running and acknowledges every message; a device that sleeps should disconnect first"
 	case t.Cause == waiting.Connection:
@@ -140,16 +140,27 @@ func (t *trackedWait) subscriberRemedy(now time.Time) string {
 }
 
 func (t *trackedWait) subject() string {
-	name := strings.TrimPrefix(t.name, store.ConsumerPrefix)
-	switch kind := store.KindOf(t.name); {
+	switch {
 	case t.Group != "":
 		return fmt.Sprintf("group %q", truncate(t.Group))
-	case kind == store.KindProgram:
-		return fmt.Sprintf("the program's subscription %q", truncate(strings.TrimPrefix(name, store.ProgramPrefix)))
-	case kind.IsConsumer():
-		return "bridge " + name
+	case store.KindOf(t.name).IsConsumer():
+		return store.ConsumerLabel(truncate(strings.TrimPrefix(t.name, store.ConsumerPrefix)))
 	}
 	return fmt.Sprintf("client %q", truncate(t.name))
+}
+
+// culprit returns the subject of the wait's problem. For a group, that is the member that holds it
+// up, if there is one.
+func (t *trackedWait) culprit() (kind, name string) {
+	switch own := store.KindOf(t.name); {
+	case t.Group != "" && t.Client != "" && (t.Cause.IsSubscriber() || t.Cause == waiting.OfflineMember):
+		return health.ClientSubject, cloneTruncated(t.Client)
+	case t.Group != "":
+		return health.GroupSubject, cloneTruncated(t.Group)
+	case own == store.KindBridge || own == store.KindWebhook:
+		return health.BridgeSubject, strings.TrimPrefix(t.name, store.ConsumerPrefix)
+	}
+	return health.ClientSubject, cloneTruncated(t.name)
 }
 
 func (t *trackedWait) link() string {

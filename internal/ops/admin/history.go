@@ -25,10 +25,8 @@ type History struct {
 
 	mu     sync.Mutex
 	recent []sample // from the last calls to Record, oldest first
-	fine   points   // one point per Record, for an hour
-	coarse points   // one point per minute, for a day
-	sums   []float64
-	summed int
+	own    timeline // of allSeries
+	totals timeline // of totalSeries
 	old    []sample // one sample every 5 minutes, for an hour
 }
 
@@ -44,9 +42,6 @@ const (
 	RecordInterval = 10 * time.Second
 
 	recentSamples = 8 // a little more than a minute
-	finePoints    = 360
-	finePerCoarse = 6 // the number of 10-second points that are averaged into one per-minute point
-	coarsePoints  = 1440
 	oldEvery      = 5 * time.Minute
 	oldSamples    = 12
 )
@@ -54,8 +49,7 @@ const (
 // NewHistory returns an empty History.
 func NewHistory() *History {
 	h := &History{
-		events: newEvents(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
-		sums: make([]float64, len(allSeries)), flapping: flapping{streaks: map[string]streak{}},
+		events: newEvents(), flapping: flapping{streaks: map[string]streak{}},
 		churn: churn{series: map[origin]churnSeries{}},
 	}
 	h.waits.Store(new(waits))
@@ -150,26 +144,6 @@ func (se *series) value(now, before *sample) float64 {
 
 func secondsBetween(now, before *sample) float64 { return max(now.at.Sub(before.at).Seconds(), 1e-3) }
 
-// points holds the values of all series over time, oldest first. When it is full, the oldest point
-// is dropped.
-type points struct {
-	capacity int
-	times    []int64 // Unix seconds
-	values   []float32
-}
-
-func (p *points) put(at time.Time, values []float64) {
-	// shifting is cheap, because the slices are short and points are added rarely
-	if len(p.times) == p.capacity {
-		p.times = append(p.times[:0], p.times[1:]...)
-		p.values = append(p.values[:0], p.values[len(values):]...)
-	}
-	p.times = append(p.times, at.Unix())
-	for _, v := range values {
-		p.values = append(p.values, float32(v))
-	}
-}
-
 // Record adds a snapshot to the time series. It must be called every RecordInterval.
 func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 	h.refusals.purge(at)
@@ -182,17 +156,8 @@ func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 		values := make([]float64, len(allSeries))
 		for i := range allSeries {
 			values[i] = allSeries[i].value(&now, &h.recent[len(h.recent)-1])
-			h.sums[i] += values[i]
 		}
-		h.fine.put(at, values)
-		h.summed++
-		if h.summed == finePerCoarse {
-			for i := range h.sums {
-				values[i], h.sums[i] = h.sums[i]/finePerCoarse, 0
-			}
-			h.summed = 0
-			h.coarse.put(at, values)
-		}
+		h.own.add(at, values)
 	}
 	if len(h.old) == 0 || at.Sub(h.old[len(h.old)-1].at) >= oldEvery {
 		h.old = append(h.old[max(0, len(h.old)+1-oldSamples):], now)
@@ -236,17 +201,5 @@ func (a *Admin) Series(day bool) Series {
 	h := a.opts.History
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p := &h.fine
-	if day {
-		p = &h.coarse
-	}
-	out := Series{Times: append([]int64{}, p.times...), Values: map[string][]float32{}}
-	for i := range allSeries {
-		values := make([]float32, len(p.times))
-		for j := range values {
-			values[j] = p.values[j*len(allSeries)+i]
-		}
-		out.Values[allSeries[i].name] = values
-	}
-	return out
+	return h.own.read(day, len(allSeries), func(i int) string { return allSeries[i].name })
 }

@@ -34,6 +34,16 @@ type Overview struct {
 	Rates Rates `json:"rates" doc:"This node's recent traffic."`
 
 	Cluster *ClusterTotals `json:"cluster,omitempty" doc:"The totals of all nodes. Absent on a standalone broker."`
+
+	load Load
+}
+
+// Total returns the load of the whole cluster, or that of a standalone broker.
+func (o *Overview) Total() Load {
+	if o.Cluster != nil {
+		return o.Cluster.Load
+	}
+	return o.load
 }
 
 // Listener is a port or a Unix socket that a node serves.
@@ -91,23 +101,36 @@ func (a *Admin) overviewOf(now, before sample) Overview {
 	}
 	_, o.Durability = a.opts.Durability()
 	s := now.s
-	o.Clients, o.Sessions, o.Offline = s.Value("sessions_connected"), s.Value("sessions_stored"), s.Value("sessions_offline")
-	o.Subscriptions, o.Retained = s.Value("subscriptions"), s.RetainedMessages()
-	o.Behind, o.Lag = s.Value("catching_up_sessions"), s.Value("catch_up_lag_offsets")
-	o.Unacknowledged = s.Value("inflight_messages", "out")
+	o.load = loadOf(&now, &before)
+	l := &o.load
+	o.Clients, o.Subscriptions, o.Rates = l.Clients, l.Subscriptions, l.Rates
+	o.Behind, o.Lag, o.Unacknowledged = l.Behind, l.Lag, l.Unacknowledged
+	o.Sessions, o.Offline, o.Retained = s.Value("sessions_stored"), s.Value("sessions_offline"), s.RetainedMessages()
 	c := a.replies.stats()
 	o.RequestsWaiting, o.RequestsRefused, o.ReceiptsDropped = c.RequestsWaiting.Load(), c.RequestsRefused.Load(), c.ReceiptsDropped.Load()
-	if before.s == nil {
-		return o
+	return o
+}
+
+// loadOf returns the load in a sample. It has no rates if before has no snapshot.
+func loadOf(now, before *sample) Load {
+	s := now.s
+	l := Load{
+		Clients: s.Value("sessions_connected"), Subscriptions: s.Value("subscriptions"),
+		Behind: s.Value("catching_up_sessions"), Lag: s.Value("catch_up_lag_offsets"), Unacknowledged: s.Value("inflight_messages", "out"),
+		Consumers: s.Consumers, ConsumerLag: s.ConsumerLag,
 	}
+	if before.s == nil {
+		return l
+	}
+
 	rates := map[string]float64{}
 	for i := range allSeries {
-		rates[allSeries[i].name] = allSeries[i].value(&now, &before)
+		rates[allSeries[i].name] = allSeries[i].value(now, before)
 	}
-	o.Rates = Rates{
+	l.Rates = Rates{
 		Received: rates["received"], Sent: rates["sent"], ReceivedBytes: rates["receivedBytes"], SentBytes: rates["sentBytes"],
 		Connects: rates["connects"], Refused: rates["refused"], PublishesRefused: rates["publishesRefused"], Dropped: rates["dropped"],
-		Seconds: secondsBetween(&now, &before),
+		Seconds: secondsBetween(now, before),
 	}
-	return o
+	return l
 }

@@ -62,21 +62,55 @@ func (a *Admin) userOf(u *users.User) User {
 // Users lists the users whose names contain search. after is the Next field of the previous page,
 // or "" for the first page.
 func (a *Admin) Users(search, after string, limit int) (UserPage, error) {
-	if err := a.checkUsersReady(); err != nil {
-		return UserPage{}, err
+	page, err := a.emptyUserPage()
+	if err != nil {
+		return page, err
 	}
 	found, more := a.opts.Users.Page(search, after, limit)
-	page := UserPage{Users: make([]User, len(found)), Total: a.opts.Users.Count()}
 	for i := range found {
-		page.Users[i] = a.userOf(&found[i])
+		page.Users = append(page.Users, a.userOf(&found[i]))
 		if more {
 			page.Next = found[i].Name
 		}
 	}
+	return page, nil
+}
+
+func (a *Admin) emptyUserPage() (UserPage, error) {
+	if err := a.checkUsersReady(); err != nil {
+		return UserPage{}, err
+	}
+	page := UserPage{Users: []User{}, Total: a.opts.Users.Count()}
 	if !a.opts.AcceptsUsers() {
 		page.Notes = []string{"No listener accepts stored users: " + acceptUsersRemedy + "."}
 	}
 	return page, nil
+}
+
+// Account says where the password of a user name is kept.
+type Account struct {
+	Name      string
+	Stored    *User     // nil if the broker stores no such user
+	Elsewhere string    // the password file or the setting that decides about the name, if any
+	Deleted   time.Time // when a stored user was deleted, if it was
+	MaySet    bool      // a password that is set through SetUsers would be accepted
+}
+
+// Account describes a user name, which may be unknown.
+func (a *Admin) Account(name string) Account {
+	out := Account{Name: name}
+	if CheckUserName(name) != nil {
+		return out
+	}
+	out.Elsewhere = a.opts.ShadowOf(name)
+	out.MaySet = a.opts.Users.Ready() && a.opts.AcceptsUsers() && out.Elsewhere == ""
+	switch u, known := a.opts.Users.Find(name); {
+	case known && u.Revoked:
+		out.Deleted = u.Changed
+	case known:
+		out.Stored = new(a.userOf(&u))
+	}
+	return out
 }
 
 // User returns one user.

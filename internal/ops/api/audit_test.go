@@ -3,6 +3,7 @@ package api_test
 import (
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -82,7 +83,7 @@ func TestEveryActionIsAudited(t *testing.T) {
 				t.Errorf("%s recorded %+v, want %+v", name, e, c)
 			}
 		}
-		if b := s.node.Admin().FindBan("", "u"); b == nil || b.By != "alice" {
+		if b := s.node.Admin().FindBan("", "u", netip.Addr{}); b == nil || b.By != "alice" {
 			t.Errorf("the ban does not name its author: %+v", b)
 		}
 	})

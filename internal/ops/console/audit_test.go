@@ -44,6 +44,8 @@ func TestEveryFormIsAudited(t *testing.T) {
 			"/rewind":            {"kind=session&name=c&to=1h", "rewind", `session "c" to "1h"`},
 			"/bans/add":          {"key=user:u&seconds=0", "ban user", "u"},
 			"/bans/lift":         {"kind=user&value=u", "lift ban of user", "u"},
+			"/bridges/discard":   {"name=b", "discard bridge messages", `0 of "b" with filter ""`},
+			"/users/import":      {"", "import users", "a file"},
 			"/delayed/cancel":    {"id=7", "cancel delayed message", "7"},
 			"/retained/clear":    {"filter=a&expect=2", "clear retained messages", "a (2)"},
 			"/users/set":         {"username=u&revision=" + b.node.Admin().UserRevision("u"), "set user", "u"},
@@ -59,7 +61,11 @@ func TestEveryFormIsAudited(t *testing.T) {
 			c := cases[path]
 			form, err := url.ParseQuery(c.form)
 			testutil.Must(t, err)
-			b.post(path, form)
+			if path == "/users/import" {
+				b.upload(path, "username,password\n")
+			} else {
+				b.post(path, form)
+			}
 
 			events := b.node.Admin().Events(admin.EventQuery{Limit: 100}).Events
 			if len(events) != i+1 {

@@ -69,7 +69,7 @@ func (c *Console) confirmBan(r *http.Request) (page, error) {
 
 func (c *Console) banChoices(r *http.Request, id string) []banChoice {
 	var user, address string
-	one, history, err := c.findClient(r.Context(), id)
+	one, history, err := c.findClient(r.Context(), id, admin.EventQuery{Client: id})
 	// A client that flaps or is refused is often known only from its events.
 	if len(history.Events) > 0 {
 		address = history.Events[0].Address

@@ -6,16 +6,16 @@ import (
 )
 
 func (p *bansPage) render(isOperator bool) content {
-	list := empty(either(p.After != "", "No more bans.", "No client, user or address is banned."))
+	list := el("p.card.empty", either(p.After != "", "No more bans.", "No client, user or address is banned."))
 	if len(p.Bans) > 0 {
-		list = table("table.list", group(headings("Kind", "Value", "Reason", "Since", "Expires"), when(isOperator, el("td"))),
+		list = table("table.list", group(headings("Kind", "Value", "Reason", "Since", "Expires"), when(isOperator, unlabeled("Action"))),
 			each(p.Bans, func(b *admin.Ban) node { return banRow(b, isOperator) }))
 	}
 	return content{title: "Bans", menu: "/bans", body: group(
 		el("h1", "Bans"),
-		when(isOperator, el("form.bar", attr("action", "/bans/add"),
+		when(isOperator, el("form.bar", local("action", "/bans/add"),
 			dropDown("Kind", "kind", "", []option{{"client", "Client ID"}, {"user", "User"}, {"address", "Address or network"}}),
-			textField("Value", "value", "", "pump-7  or  10.0.0.0/8", attr("class", "name"), attr("required")),
+			textField("Value", "value", "", "pump-7", attr("class", "name"), attr("required")),
 			el("button.quiet", "Ban…"))),
 		el("div#live-bans", live(), list, pageLinks(p.After, "/bans", p.Next, address("/bans", "after", p.Next), "Next page")),
 	)}
@@ -25,16 +25,27 @@ func banRow(b *admin.Ban, isOperator bool) node {
 	whole := attr("class", "whole")
 	return el("tr",
 		cell("Kind", whole, banKind(b.Kind), when(b.Purge, " ", tag("purged"))),
-		cell("Value", either(b.Kind == "client", clientLink(b.Value), el("span.name", b.Value))),
-		cell("Reason", when(b.Reason+b.By != "", el("span", b.Reason, small(either(b.By == "automatic", "", "by "), b.By)))),
+		cell("Value", banSubject(b)),
+		cell("Reason", when(b.Reason+b.By != "",
+			el("span", b.Reason, when(b.By != "", el("small", either(b.By == "automatic", b.By, byOperator(b.By))))))),
 		cell("Since", timestamp(b.Since)),
 		cell("Expires", whole, timestampOr(b.Expires, "never")),
-		when(isOperator, el("td.n", el("a", liftLink(b), "Lift…"))))
+		when(isOperator, el("td.n", el("a", href(liftPath(b)), "Lift…"))))
+}
+
+func banSubject(b *admin.Ban) node {
+	switch b.Kind {
+	case "client":
+		return clientLink(b.Value)
+	case "user":
+		return userLink(b.Value)
+	}
+	return el("span.name", b.Value)
 }
 
 func banKind(kind string) string { return either(kind == "client", "Client ID", capital(kind)) }
 
-func liftLink(b *admin.Ban) node { return href("/bans/lift", "kind", b.Kind, "value", b.Value) }
+func liftPath(b *admin.Ban) string { return address("/bans/lift", "kind", b.Kind, "value", b.Value) }
 
 var banDurations = []option{{"300", "5 minutes"}, {"3600", "1 hour"}, {"86400", "1 day"}, {"604800", "1 week"}, {"0", "until lifted"}}
 

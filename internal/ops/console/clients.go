@@ -2,25 +2,22 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"maps"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
-	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
-
-// backlogRows is the number of pending messages on a client's page.
-const backlogRows = 20
 
 type clientsPage struct {
 	admin.ClientQuery
 	*admin.ClientPage
-	Nodes nodeChoice
+	Nodes  nodeChoice
+	Banned map[string]bool // by client ID
 	// an invalid filter, which is shown below the form so that it can be corrected
 	Fault *admin.Error
 	query url.Values
@@ -33,20 +30,45 @@ func (c *Console) clients(r *http.Request) (page, error) {
 		ClientFilter: admin.ClientFilter{
 			Search: q.Get("search"), State: q.Get("state"), User: q.Get("user"), Address: strings.TrimSpace(q.Get("address")),
 			Listener: q.Get("listener"), Node: q.Get("node"), Subscription: q.Get("subscription"),
-			OldPassword: q.Get("oldPassword") == "true",
+			OldPassword: q.Get("oldPassword") == "true", OnlyDevices: !strings.HasPrefix(q.Get("search"), store.ConsumerPrefix),
 		},
 		Sort: cmp.Or(q.Get("sort"), admin.SortByID), After: q.Get("after"), Limit: pageRows,
 	}}
 	var err error
 	p.ClientPage, err = c.Admin.Cluster().Clients(r.Context(), &p.ClientQuery)
 	if errors.As(err, &p.Fault) && (p.Fault.Kind == admin.Invalid || p.Fault.Kind == admin.NotFound) {
-		err = nil
+		return p, nil
+	} else if err != nil {
+		return nil, err
 	}
-	return p, err
+
+	c.completeTotal(p)
+	p.Banned = map[string]bool{}
+	for _, e := range p.Clients {
+		p.Banned[e.ID] = e.State == admin.Offline && c.Admin.FindBan(e.ID, e.User, netip.Addr{}) != nil
+	}
+	return p, nil
+}
+
+// completeTotal takes the total from the overview if the fleet is too large to be counted, so that
+// both pages agree.
+func (c *Console) completeTotal(p *clientsPage) {
+	isPartial := p.Coverage != nil && !p.Coverage.Complete
+	if p.TotalIs == admin.Exact || isPartial || p.ClientFilter != (admin.ClientFilter{State: p.State, OnlyDevices: true}) {
+		return
+	}
+	overview, _ := c.Admin.Cluster().Overview()
+	load := overview.Total()
+	online, offline := load.Devices(), c.Admin.OfflineDevices(&overview)
+	if total, known := map[string]int64{"": online + offline, "connected": online, "offline": offline}[p.State]; known {
+		p.Total, p.TotalIs = int(total), admin.Estimate
+	}
 }
 
 // IsFiltered reports whether the list is limited to some clients.
-func (p *clientsPage) IsFiltered() bool { return p.ClientFilter != admin.ClientFilter{} }
+func (p *clientsPage) IsFiltered() bool {
+	return p.ClientFilter != admin.ClientFilter{OnlyDevices: true}
+}
 
 // HasMoreFilters reports whether one of the less common filters is set.
 func (p *clientsPage) HasMoreFilters() bool {
@@ -63,56 +85,6 @@ func (p *clientsPage) Link(name, value string) string {
 	}
 	return "/clients?" + q.Encode()
 }
-
-type clientPage struct {
-	*admin.Client // nil if the client no longer exists
-	RequestedID   string
-	History       admin.EventPage
-	Ban           *admin.Ban
-	Backlog       *admin.Backlog
-	BacklogFault  error
-}
-
-func (c *Console) client(r *http.Request) (page, error) {
-	id, user := r.URL.Query().Get("id"), ""
-	p := &clientPage{RequestedID: id}
-	var err error
-	p.Client, p.History, err = c.findClient(r.Context(), id)
-	if err == nil {
-		user = p.User
-	}
-	p.Ban = c.Admin.FindBan(id, user)
-	var fault *admin.Error
-	isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound
-	if err != nil && (!isGone || (len(p.History.Events) == 0 && p.Ban == nil)) {
-		return nil, err
-	}
-	if p.Client != nil && p.State == admin.Offline {
-		p.Backlog, p.BacklogFault = c.Admin.Backlog(id, backlogRows)
-		if p.Backlog != nil && len(p.Backlog.Messages) > 0 {
-			api.GuardContent(r.Context(), c.payloadLog, "backlog of "+id, api.EachMessage(p.Backlog.Messages)...)
-		}
-	}
-	return p, nil
-}
-
-// findClient returns a client's details, and its events on all nodes even if the client is not
-// found. It asks for both at once, so that a silent node delays a page only once.
-func (c *Console) findClient(ctx context.Context, id string) (*admin.Client, admin.EventPage, error) {
-	var history admin.EventPage
-	var historyErr error
-	var asking sync.WaitGroup
-	asking.Go(func() {
-		q := admin.ClusterEventQuery{EventQuery: admin.EventQuery{Client: id, Limit: pageRows, Fold: true}, Node: admin.AllNodes}
-		history, historyErr = c.Admin.Cluster().Events(ctx, q)
-	})
-
-	one, err := c.Admin.Cluster().Client(ctx, id)
-	asking.Wait()
-	return one, history, cmp.Or(err, historyErr)
-}
-
-func clientPath(id string) string { return address("/client", "id", id) }
 
 func (c *Console) confirmDisconnect(r *http.Request) (page, error) {
 	one, err := c.Admin.Cluster().Client(r.Context(), r.FormValue("id"))

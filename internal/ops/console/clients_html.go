@@ -12,6 +12,7 @@ func (p *clientsPage) render(bool) content {
 var clientOrders = []option{
 	{"", "client ID"},
 	{"lag", "lag"},
+	{admin.ByBacklog, "backlog"},
 	{"unacknowledged", "unacknowledged"},
 	{"traffic", "all messages"},
 	{"received", "messages in"},
@@ -33,7 +34,7 @@ func (p *clientsPage) filters() node {
 		states = append(states, option{"online", "online on this node"}, option{"elsewhere", "online on another node"})
 	}
 	states = append(states, option{"offline", "offline"}, option{"persistent", "persistent session"})
-	return el("form.filters", attr("action", "/clients"),
+	return el("form.filters", local("action", "/clients"),
 		el("div.bar",
 			textField("Client ID", "search", p.Search, "pump-  or  *7*", attr("title", "A prefix, or *text* to match anywhere in the ID")),
 			dropDown("State", "state", state, states, half), dropDown("Sort by", "sort", p.Sort, clientOrders, half),
@@ -56,24 +57,25 @@ func (p *clientsPage) results() node {
 	var list node
 	switch {
 	case len(p.Clients) > 0:
-		list = table("table.list.clients", group(
+		list = table("table.list.inline.clients", group(
 			p.heading("Client", admin.SortByID), headings("State", "User", "Address"), p.heading("In", "received"),
 			p.heading("Out", "sent"), p.heading("Unacknowledged", "unacknowledged"), p.heading("Lag", "lag"),
 			p.heading("Connected for", "newest"),
-		), each(p.Clients, clientRow))
+		), each(p.Clients, p.row))
 	case p.Next != "":
 		list = empty("No match among the clients searched so far.")
 	case p.After != "":
 		list = empty("No more clients.")
 	case !p.IsFiltered():
-		list = empty("No clients are connected, and there are no stored sessions.")
+		return group(coverageNotice(p.Coverage),
+			el("p.card.empty", "No clients are connected, and there are no stored sessions. ", el("a", href("/connect"), "Connect a device")))
 	}
 	return group(
 		coverageNotice(p.Coverage),
 		el("p.faint.total", when(p.TotalIs == admin.Estimate, "About "), when(p.TotalIs == admin.Minimum, "At least "),
 			termtext.Plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
-			when(p.TotalIs == admin.Estimate, ", counted within the last 15 s"), ".", sentences(p.Notes)),
-		el("div.sideways", list),
+			".", sentences(p.Notes)),
+		list,
 		pageLinks(p.After, p.Link("after", ""), p.Next, p.Link("after", p.Next),
 			either(len(p.Clients) > 0, "Next page", "Continue searching")))
 }
@@ -101,12 +103,15 @@ func onlineAt(n admin.NodeRef, bridge string) node {
 	return group(stateBadge(admin.Online, bridge), when(n.ID != "", " ", el("small", "on ", nodeTag(n.ID, n.Name))))
 }
 
-func clientRow(c *admin.ClientEntry) node {
+func (p *clientsPage) row(c *admin.ClientEntry) node {
 	state := stateBadge(c.State, c.Bridge)
 	if c.NodeID != "" {
 		state = onlineAt(admin.NodeRef{ID: c.NodeID, Name: c.NodeName}, c.Bridge)
+	} else if p.Banned[c.ID] {
+		state = userBadge(admin.UserBanned)
 	}
-	identity := group(el("td.who", clientLink(c.ID)), el("td", state), cell("User", c.User))
+	identity := group(el("td.who", clientLink(c.ID)), el("td", state),
+		cell("User", when(c.User != "" && !admin.IsConsumer(c.ID, c.User), userLink(c.User))))
 	if conn := c.Connection; conn != nil {
 		return el("tr", identity,
 			el("td.whole", either(hasPort(conn.Address), conn.Address, "in-process"), " ", el("small", conn.Protocol, ", ", conn.Listener)),
@@ -119,6 +124,9 @@ func clientRow(c *admin.ClientEntry) node {
 	remark := group("no details from its node")
 	if c.State == admin.Offline {
 		remark = group("session ", when(c.Expires != nil, "expires "), timestampOr(c.Expires, "never expires"))
+	}
+	if b := c.Backlog; b != nil && b.Messages > 0 {
+		remark = group(termtext.Plural(b.Messages, "message"), " pending, ", size(b.Bytes), "; ", remark)
 	}
 	return el("tr", identity, el("td.faint", attr("colspan", "6"), remark))
 }

@@ -10,6 +10,7 @@
 package console
 
 import (
+	"bufio"
 	"embed"
 	"errors"
 	"io/fs"
@@ -34,22 +35,26 @@ type Options struct {
 	Node   string
 	Dial   func() (net.Conn, error) // connects the test client to the broker
 	Log    *slog.Logger
+
+	DescribeKey func(key string) string // says what a configuration key does
 }
 
 // Console serves the console pages.
 type Console struct {
 	Options
-	mux        *http.ServeMux
-	payloadLog *throttle.Logger // rate limits the log of payload reads
+	mux          *http.ServeMux
+	throttledLog *throttle.Logger // for what every refresh of a page would log again
 }
 
 // New returns the console for a running node.
 func New(o Options) *Console {
-	c := &Console{Options: o, mux: http.NewServeMux(), payloadLog: throttle.New(o.Log, time.Minute, time.Now)}
+	c := &Console{Options: o, mux: http.NewServeMux(), throttledLog: throttle.New(o.Log, time.Minute, time.Now)}
 	c.mux.Handle("GET /static/", static())
 	c.handleView("/{$}", c.overview)
 	c.handleView("/clients", c.clients)
-	c.handleView("/client", c.client)
+	c.handleView("/client", c.device)
+	c.handleView("/connect", c.connect)
+	c.mux.HandleFunc("GET /connect/ca.crt", c.downloadCA)
 	c.handleView("/groups", c.groups)
 	c.handleView("/topics", c.topics)
 	c.mux.HandleFunc("GET /payload", c.downloadPayload)
@@ -77,6 +82,7 @@ func New(o Options) *Console {
 	c.handleDestructive("/rewind", c.confirmRewind, c.rewind)
 	c.handleDestructive("/bans/add", c.confirmBan, c.ban)
 	c.handleDestructive("/bans/lift", c.confirmLift, c.liftBan)
+	c.handleDestructive("/bridges/discard", c.confirmDiscard, c.discardSetAside)
 	c.handleDestructive("/delayed/cancel", c.confirmCancel, c.cancelDelayed)
 	c.handleDestructive("/retained/clear", c.confirmClear, c.clearRetained)
 	c.mux.HandleFunc("GET /login", c.showLogin)
@@ -89,7 +95,13 @@ func New(o Options) *Console {
 }
 
 // ServeHTTP implements http.Handler.
-func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.mux.ServeHTTP(w, r) }
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if prefix := r.Header.Get(api.PrefixHeader); prefix != "" && prefix != "/" && api.PathPrefix(r.Context()) == "" {
+		c.throttledLog.Warn("ignoring the X-Forwarded-Prefix header of a request to the console", "from", r.RemoteAddr,
+			"hint", "list the proxy in forwardedForTrustedIPs, and use a path of letters, digits and -._~")
+	}
+	c.mux.ServeHTTP(w, r)
+}
 
 // static serves the stylesheet, the scripts and the icon.
 func static() http.Handler {
@@ -99,6 +111,9 @@ func static() http.Handler {
 	}
 	return http.StripPrefix("/static/", http.FileServerFS(below))
 }
+
+// searchTime limits the time that a page spends on the stored sessions.
+const searchTime = 50 * time.Millisecond
 
 // view handles a request. It returns the page to render.
 type view func(r *http.Request) (page, error)
@@ -122,7 +137,7 @@ func (c *Console) handle(pattern string, right operator.Right, f view) {
 			}
 			api.AllowSlowAction(w)
 		}
-		p, err := f(r)
+		p, err := f(r.WithContext(admin.WithSearchTime(r.Context(), searchTime)))
 		var to *redirect
 		switch {
 		case errors.As(err, &to):
@@ -183,13 +198,17 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, p page) {
 	f := &frame{Node: c.Node, Who: operator.CallerOf(r.Context()), Login: c.Access.NeedsLogin(), Note: notes[r.URL.Query().Get("note")]}
 	f.Clustered = !c.Admin.Cluster().IsStandalone()
-	respond(w, status, f.render(p))
+	respond(w, r, status, f.render(p))
 }
 
-func respond(w http.ResponseWriter, status int, document node) {
+func respond(w http.ResponseWriter, r *http.Request, status int, document node) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_ = document.Render(w) // nothing can be done if the browser has gone
+
+	// nothing can be done if the browser has gone
+	out := &pageWriter{bufio.NewWriter(w), api.PathPrefix(r.Context())}
+	_ = document.Render(out)
+	_ = out.Flush()
 }
 
 type errorPage admin.Error
@@ -219,12 +238,12 @@ func Waiting(ready func() error) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/", static())
 	mux.Handle(api.Prefix+"/", api.Waiting(ready))
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		reason := ""
 		if err := ready(); err != nil {
 			reason = err.Error()
 		}
-		respond(w, http.StatusServiceUnavailable, waitingDocument(reason))
+		respond(w, r, http.StatusServiceUnavailable, waitingDocument(reason))
 	})
 	return mux
 }

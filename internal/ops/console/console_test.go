@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -36,9 +37,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // browser is an HTTP client that keeps cookies and follows redirects. It does not run scripts.
 type browser struct {
-	t    *testing.T
-	node *admintest.Node
-	url  string
+	t      *testing.T
+	node   *admintest.Node
+	url    string
+	access *api.AccessControl
 	http.Client
 }
 
@@ -52,7 +54,13 @@ func open(t *testing.T, login bool) *browser {
 // openWith is like open, and lets change modify the options of the node's Admin.
 func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 	t.Helper()
-	b := &browser{t: t, node: admintest.Start(t, admintest.Options{Admin: change})}
+	return openNode(t, login, admintest.Options{Admin: change})
+}
+
+// openNode is like open for a node with any options.
+func openNode(t *testing.T, login bool, o admintest.Options) *browser {
+	t.Helper()
+	b := &browser{t: t, node: admintest.Start(t, o)}
 	var accounts *operator.Accounts
 	if login {
 		text := ""
@@ -71,9 +79,11 @@ func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 	}
 	log := slog.New(slog.DiscardHandler)
 	access := api.NewAccessControl(accounts)
+	b.access = access
 	server := api.NewServer(access, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
 	server.Use(console.New(console.Options{
 		Admin: b.node.Admin(), Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
+		DescribeKey: func(key string) string { return map[string]string{"mqttPort": "Port for MQTT over TCP."}[key] },
 	}))
 	addr, err := server.Listen(listen.WithOpener(t.Context(), memnet.Opener(t)), "127.0.0.1:0")
 	if err != nil {
@@ -119,6 +129,13 @@ func (b *browser) post(path string, form url.Values) (status int, at, page strin
 	return b.read(b.PostForm(b.url+path, form))
 }
 
+// upload posts a form with one file.
+func (b *browser) upload(path, content string) (status int, at, page string) {
+	b.t.Helper()
+	const body = "--x\r\nContent-Disposition: form-data; name=file; filename=users.csv\r\n\r\n%s\r\n--x--\r\n"
+	return b.read(b.Post(b.url+path, "multipart/form-data; boundary=x", strings.NewReader(fmt.Sprintf(body, content))))
+}
+
 var values = regexp.MustCompile(`value="[^"]*"`)
 
 // Strings that clients control are escaped on every page.
@@ -140,6 +157,8 @@ func TestNamesAreEscaped(t *testing.T) {
 		ctx := operator.WithCaller(t.Context(), operator.Caller{Name: evil})
 		_, err := b.node.Admin().Ban(ctx, admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, Purge: true})
 		testutil.Must(t, err)
+		b.addUser(strings.TrimSuffix(evil, "\u202e"))
+		b.node.Connect("of-user", asUser(strings.TrimSuffix(evil, "\u202e")))
 		q := url.QueryEscape(evil)
 		for path, shows := range map[string]bool{
 			"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
@@ -148,6 +167,10 @@ func TestNamesAreEscaped(t *testing.T) {
 			"/activity": true, "/activity?client=" + q: true, "/groups": true, "/settings": false, "/why": false,
 			"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
 			"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
+
+			"/client?user=" + q: true, "/activity?user=" + q: true, "/users?state=online": true, "/settings?search=" + q: true,
+			"/docs/?search=" + q: true, "/bridges/discard?name=" + q: true, "/connect?user=" + q + "&host=" + q: false,
+			"/topics?filter=" + q + "/loud&search=" + q: true, "/users/import": false,
 
 			"/rewind?kind=session&name=" + q: true, "/storage": false, "/groups?name=" + q: true,
 
@@ -225,7 +248,7 @@ func TestActions(t *testing.T) {
 		b.post("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
 		testutil.Eventually(t, "the page shows that the message was sent", func() bool {
 			_, _, page := b.get("/follow")
-			return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
+			return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, "<b>sent</b>")
 		})
 		if _, _, page := b.post("/follow/end", follow); strings.Contains(page, "Until") {
 			t.Errorf("the trace is still active:\n%s", page)
@@ -315,8 +338,13 @@ func TestPageSources(t *testing.T) {
 		if m := wrong.Find(b); m != nil && !strings.HasSuffix(name, "_test.go") {
 			t.Errorf("%s contains %q", name, m)
 		}
+		if m := withoutPrefix.Find(b); m != nil && name != "html.go" {
+			t.Errorf("%s contains %q, which ignores the path of a proxy; use local", name, m)
+		}
 	}
 }
+
+var withoutPrefix = regexp.MustCompile(`attr\("(href|src|action)"`)
 
 // The test client is an ordinary MQTT client. Only operators can use it, and only from the
 // console's own origin.

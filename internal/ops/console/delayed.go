@@ -33,7 +33,7 @@ func (c *Console) delayed(r *http.Request) (page, error) {
 		messages = append(messages, &p.Messages[i].Message)
 	}
 	if len(messages) > 0 {
-		api.GuardContent(r.Context(), c.payloadLog, "delayed messages "+p.Filter, messages...)
+		api.GuardContent(r.Context(), c.throttledLog, "delayed messages "+p.Filter, messages...)
 	}
 	return p, nil
 }

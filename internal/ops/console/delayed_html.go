@@ -10,16 +10,16 @@ func (p *delayedPage) render(isOperator bool) content {
 	if len(p.Messages) > 0 {
 		list = table("table.rows", group(
 			el("th.when", "Due"), headings("Topic", "Payload", "Publisher"), el("th.n.tiny", "QoS"),
-			when(isOperator, el("th.n", attr("aria-label", "Action"))),
+			when(isOperator, el("th.n", el("span.unseen", "Action"))),
 		), each(p.Messages, func(m *admin.DelayedMessage) node { return delayedRow(m, isOperator) }))
 	}
 	first := address("/delayed", "filter", p.Filter, "client", p.Client)
 	next := address("/delayed", "filter", p.Filter, "client", p.Client, "after", p.Next)
 	return content{title: "Delayed messages", menu: "/delayed", body: group(
 		el("div.head.title", el("h1", "Delayed messages"), pauseButton()),
-		when(!p.Enabled, el("p.note",
+		when(!p.Enabled, el("p.faint.intro",
 			"This node accepts no new delayed messages. Set delayedPublish=true to let clients publish to $delayed/SECONDS/TOPIC.")),
-		el("form.bar", attr("action", "/delayed"),
+		el("form.bar", local("action", "/delayed"),
 			textField("Topic or filter", "filter", p.Filter, "fleet/+/set"), textField("Publisher's client ID", "client", p.Client, ""),
 			el("button", "Show")),
 		el("div#live-delayed", live(),

@@ -3,25 +3,26 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 func (p *whyPage) render(bool) content {
 	const title = "Why are messages not arriving?"
-	answer := empty("Enter a topic, a client, or both. Name the client by its ID or by its user. The node checks each step " +
+	answer := el("p.card.empty", "Enter a topic, a client, or both. Name the client by its ID or by its user. The node checks each step "+
 		"from the publisher to the client, and reports the first one that blocks the message.")
 	if p.Explanation != nil {
 		checked := cmp.Or(p.Explanation.Client, p.Client)
 		answer = group(conclusion(p.Explanation),
-			table("table.list.steps", headings("Check", "Result"), each(p.Steps, func(s *admin.Step) node {
-				return el("tr", el("td.whole", el("b", s.About)), el("td", s.Text))
+			table("table.list.stacked.steps", headings("Check", "Result"), each(p.Steps, func(s *admin.Step) node {
+				return el("tr", el("td.whole", el("b", capital(s.About))), el("td", s.Text))
 			})),
-			when(checked != "", el("p.pages", el("a", href(clientPath(checked)), "View client"))))
+			when(checked != "", el("p.pages", el("a", href(clientPath(checked)), "Open this device"))))
 	}
 	return content{title: title, menu: "/why", body: group(
 		el("h1", title),
-		el("form.bar", attr("action", "/why"),
+		el("form.bar", local("action", "/why"),
 			textField("Topic", "topic", p.Topic, "fleet/7/set"), textField("Client ID", "client", p.Client, "pump-7"),
 			textField("Or user", "user", p.User, ""), el("button", "Explain")),
 		answer,
@@ -42,14 +43,15 @@ func conclusion(e *admin.Explanation) node {
 func (p *tracePage) render(isOperator bool) content {
 	const title = "Trace messages"
 	return content{title: title, menu: "/follow", body: group(
-		el("h1", title),
+		el("div.head.title", el("h1", title), pauseButton()),
 		when(isOperator, el("form.bar", postTo("/follow"),
 			textField("Topic or filter", "filter", p.Filter, "fleet/7/#"), textField("Client ID", "client", p.Client, "pump-7"),
 			el("button", "Start trace"), faint("Enter a topic, a client ID, or both. A trace runs for ten minutes."))),
-		when(len(p.Rules) > 0, table("table.list", headings("Topics", "Client", "Until", ""),
+		when(len(p.Rules) > 0, table("table.list", group(headings("Topics", "Client", "Until"), unlabeled("Action")),
 			each(p.Rules, func(r *admin.FollowRule) node { return traceRow(r, isOperator) }))),
-		el("div#live-follow", live(), coverageNotice(p.Coverage), each(p.Messages, tracedMessage),
-			when(len(p.Messages) == 0, empty(either(len(p.Rules) > 0, "No matching message has arrived yet.",
+		el("div#live-follow", live(), coverageNotice(p.Coverage),
+			when(len(p.Messages) > 0, el("h2", "Newest messages"), el("div.traces", each(p.Messages, tracedMessage))),
+			when(len(p.Messages) == 0, el("p.card.empty", either(len(p.Rules) > 0, "No matching message has arrived yet.",
 				"Start a trace to see each step of a message: who published it, where it is stored, who received it, "+
 					"and why other subscribers did not.")))),
 	)}
@@ -60,19 +62,40 @@ func traceRow(r *admin.FollowRule, isOperator bool) node {
 	return el("tr",
 		cell("Topics", either(r.Filter != "", topicLink(r.Filter), group("all"))),
 		cell("Client", either(r.Client != "", clientLink(r.Client), group("all"))),
-		cell("Until", moment(r.Until)), el("td", when(isOperator, stop)))
+		cell("Until", moment(r.Until)), el("td.n", when(isOperator, stop)))
 }
 
+// tracedMessage summarizes a message in one row, which opens to show its steps.
 func tracedMessage(m *admin.FollowedMessage) node {
 	start := m.Steps[0].Time
-	return el("section",
-		el("div.head", el("h2", either(m.Topic != "", topicLink(m.Topic), group("Client event"))),
-			faint(moment(start), when(m.From != "", " from ", clientLink(m.From)), when(m.Place != "", ", ", m.Place))),
-		table("table.list", group(headings("Step", "Client"), numberHeadings("Elapsed"), headings("")),
+	return el("details", attr("id", fmt.Sprint("trace-", start.UnixNano())),
+		el("summary", el("time", datetime(start), instant(start)), " ", el("span.name", cmp.Or(m.Topic, "Client event")), " ",
+			el("span.outcomes", summarizeSteps(m.Steps))),
+		el("p.faint", when(m.Topic != "", topicLink(m.Topic), " "), when(m.From != "", "from ", clientLink(m.From)),
+			when(m.Place != "", ", ", m.Place)),
+		table("table.list.inline", group(headings("Step", "Client"), numberHeadings("Elapsed"), headings("Details")),
 			each(m.Steps, func(s *admin.FollowedStep) node {
-				return el("tr", cell("Step", s.Kind, when(s.NodeID != "", " ", el("small", "on ", nodeTag(s.NodeID, s.NodeName)))),
-					cell("Client", when(s.Client != "", clientLink(s.Client))),
-					numberCell("Elapsed", fmt.Sprintf("%+.1f ms", float64(s.Time.Sub(start).Microseconds())/1000)),
+				return el("tr", el("td", el("b", s.Kind), when(s.NodeID != "", " ", el("small", "on ", nodeTag(s.NodeID, s.NodeName)))),
+					el("td", when(s.Client != "", clientLink(s.Client))),
+					el("td.n", fmt.Sprintf("%+.1f ms", float64(s.Time.Sub(start).Microseconds())/1000)),
 					el("td.faint", s.Detail))
 			})))
+}
+
+// summarizeSteps counts the steps of each kind, and highlights those that keep a message from
+// someone.
+func summarizeSteps(steps []admin.FollowedStep) node {
+	var kinds []string
+	counts := map[string]int{}
+	for _, s := range steps {
+		if counts[s.Kind] == 0 {
+			kinds = append(kinds, s.Kind)
+		}
+		counts[s.Kind]++
+	}
+
+	return each(kinds, func(kind *string) node {
+		isNormal := slices.Contains([]string{"received", "stored", "sent", "acknowledged"}, *kind)
+		return group(el(either(isNormal, "span.tag", "span.tag.warn"), *kind, when(counts[*kind] > 1, " ×", count(counts[*kind]))), " ")
+	})
 }

@@ -78,13 +78,13 @@ func rate(v float64) string {
 	return count(int64(math.Round(v)))
 }
 
-// size formats a number of bytes with a decimal unit, such as kB.
+// size formats a number of bytes in the binary units that the settings and the commands use.
 func size[T integer | float64](bytes T) string {
 	n := float64(bytes)
-	units := []string{"B", "kB", "MB", "GB", "TB"}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	i := 0
 	for ; n >= 1000 && i < len(units)-1; i++ {
-		n /= 1000
+		n /= 1024
 	}
 	if i > 0 && n < 10 {
 		return fmt.Sprintf("%.1f %s", n, units[i])

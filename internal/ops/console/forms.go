@@ -1,6 +1,6 @@
 package console
 
-func postTo(path string) node { return group(attr("action", path), attr("method", "post")) }
+func postTo(path string) node { return group(local("action", path), attr("method", "post")) }
 
 // verbatim keeps the browser from completing or correcting a name.
 func verbatim() node { return group(attr("autocomplete", "off"), attr("spellcheck", "false")) }
@@ -9,6 +9,12 @@ func verbatim() node { return group(attr("autocomplete", "off"), attr("spellchec
 func textField(label, name, value, example string, attributes ...any) node {
 	return el("label", label, " ", el("input", attr("name", name), when(value != "", attr("value", value)),
 		when(example != "", attr("placeholder", example)), verbatim(), group(attributes...)))
+}
+
+// searchForm returns a form with a single field for words.
+func searchForm(path, label, words, example string) node {
+	return el("form.bar", local("action", path), attr("role", "search"), attr("aria-label", label),
+		textField(label, "search", words, example, attr("type", "search")), el("button.quiet", "Search"))
 }
 
 func hiddenField(name, value string) node {

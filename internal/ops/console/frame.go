@@ -40,6 +40,7 @@ var notes = map[string]string{
 	"cleared":       "The retained messages were cleared.",
 	"banned":        "The ban was added.",
 	"lifted":        "The ban was lifted.",
+	"discarded":     "The messages were discarded.",
 	"canceled":      "The cancellation succeeded.",
 	"canceled-late": "The cancellation succeeded, but a message that was already due may have been published anyway.",
 
@@ -51,63 +52,41 @@ var notes = map[string]string{
 	"user-deleted":   "The user was deleted.",
 }
 
-type menuEntry struct{ title, path string }
-
-var menu = []menuEntry{
-	{"Overview", "/"},
-	{"Clients", "/clients"},
-	{"Groups", "/groups"},
-	{"Topics", "/topics"},
-	{"Activity", "/activity"},
-	{"Users", usersPath},
-	{"Bans", "/bans"},
-	{"Delayed", "/delayed"},
-	{"Bridges", "/bridges"},
-	{"Explain", "/why"},
-	{"Trace", "/follow"},
-	{"Test client", "/try"},
-	{"Nodes", nodesPath},
-	{"Storage", "/storage"},
-	{"Settings", "/settings"},
-	{"Manual", manualIndex},
-}
-
 func (f *frame) render(p page) node {
 	c := p.render(f.Who.Role.May(operator.Manage))
 	head := group(
-		stylesheet("topics.css"), stylesheet("clients.css"), when(c.menu == manualIndex, stylesheet("manual.css")),
+		stylesheet("frame.css"), stylesheet("topics.css"), stylesheet("clients.css"), when(c.menu == manualIndex, stylesheet("manual.css")),
 		script("console.js"),
-		when(c.charts, stylesheet("uplot/dist/uPlot.min.css"), script("uplot/dist/uPlot.iife.min.js"), script("chart.js")),
+		when(c.charts, stylesheet("uplot/dist/uPlot.min.css"), stylesheet("chart.css"),
+			script("uplot/dist/uPlot.iife.min.js"), script("chart.js")),
 	)
+	sections := sectionsFor(f.Who.Role, f.Clustered)
 	return document(c.title+" · "+f.Node+" · rocketmqtt", head,
 		el("a.skip", href("#content"), "Skip to content"),
-		el("header",
-			el("a.brand", href("/"), attr("aria-label", "rocketmqtt, overview"),
-				el("img", attr("src", "/static/icon.svg"), attr("alt", ""), attr("width", "24"), attr("height", "24")), el("b", f.Node)),
-			when(f.Who.Role != operator.NoRole, f.navigation(c.menu))),
+		el("header", el("div.top", f.brand(), sectionLinks(sections, c.menu), f.searchBox(), f.logoutButton()), pageTabs(sections, c.menu)),
 		el("p#stale.banner.ill", attr("role", "status"), attr("hidden"),
 			"This node is not responding. The data on this page is out of date."),
 		el("main#content", when(f.Note != "", el("p.banner.well", attr("role", "status"), f.Note)), c.body),
 	)
 }
 
-func (f *frame) navigation(current string) node {
-	const prompt = "Client ID or topic"
-	mayView := f.Who.Role.May(operator.View)
-	return group(
-		when(mayView, el("form.find", attr("action", "/search"), attr("role", "search"),
+func (f *frame) brand() node {
+	return el("a.brand", href("/"), attr("title", "Start page"),
+		el("img", local("src", "/static/icon.svg"), attr("alt", "rocketmqtt"), attr("width", "26"), attr("height", "26")), el("b", f.Node))
+}
+
+func (f *frame) searchBox() node {
+	const prompt = "Device or topic"
+	return when(f.Who.Role.May(operator.View),
+		el("form.find", local("action", "/search"), attr("role", "search"), attr("aria-label", prompt),
 			el("input#find", attr("type", "search"), attr("name", "search"), attr("placeholder", prompt), attr("aria-label", prompt),
 				attr("aria-keyshortcuts", "/"), verbatim()),
-			el("kbd", attr("aria-hidden", "true"), "/"))),
-		when(f.Login, el("form.who", postTo("/logout"), el("span", f.Who.Name), " ", el("button.quiet", "Log out"))),
-		el("nav", attr("aria-label", "Pages"), each(menu, func(e *menuEntry) node {
-			if e.path == nodesPath && !f.Clustered {
-				return nil
-			}
-			return when(mayView || (e.path == usersPath && f.Who.Role.May(operator.ViewUsers)),
-				el("a", href(e.path), when(e.path == current, attr("aria-current", "page")), e.title))
-		})),
-	)
+			el("kbd", attr("aria-hidden", "true"), "/")))
+}
+
+func (f *frame) logoutButton() node {
+	return when(f.Login && f.Who.Role != operator.NoRole,
+		el("form.account", postTo("/logout"), el("span", f.Who.Name), " ", el("button.quiet", "Log out")))
 }
 
 // waitingDocument stands in for every page while the node starts or stops.
@@ -134,4 +113,4 @@ func stylesheet(file string) node {
 	return el("link", attr("rel", "stylesheet"), href("/static/"+file))
 }
 
-func script(file string) node { return el("script", attr("src", "/static/"+file), attr("defer")) }
+func script(file string) node { return el("script", local("src", "/static/"+file), attr("defer")) }

@@ -36,14 +36,14 @@ func (p *groupsPage) render(isOperator bool) content {
 	var footer node
 	switch {
 	case len(p.Groups) > 0:
-		footer = el("p.note", "Lag is in log records, including records of other topics.", when(p.isPartial(),
-			" For the nodes that are not covered, only the members with a persistent session are counted."))
+		footer = when(p.isPartial(),
+			el("p.note", "For the nodes that are not covered, only the members with a persistent session are counted."))
 	case p.Name != "":
 		footer = empty("The group ", el("span.name", p.Name), " was not found.")
 	case p.After != "":
 		footer = empty("No more groups.")
 	default:
-		footer = remedy("p.empty", "There are no groups. Clients that subscribe to $share/NAME/FILTER form a group, "+
+		footer = remedy("p.card.empty", "There are no groups. Clients that subscribe to $share/NAME/FILTER form a group, "+
 			"and share its messages; see docs/guides/shared-subscriptions.md.")
 	}
 	return content{title: "Groups", menu: "/groups", body: group(
@@ -64,10 +64,10 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 		el("div.head", el("h2.name", g.Name), when(g.Ordered, el("span.tag", "ordered")),
 			when(isOperator, el("div.actions", rewindLink("group", g.Name)))),
 		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Pending), " unacknowledged, ",
-			either(g.Lag > 0, el("b.warn", "a lag of ", termtext.Plural(g.Lag, "record")), group("no lag")), "."),
-		when(len(g.Nodes) > 1, table("table.list.nodes", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
+			either(g.Lag > 0, el("b.warn", "a lag of ", count(g.Lag)), group("no lag")), "."),
+		when(len(g.Nodes) > 1, table("table.list.inline.nodes", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
 			each(g.Nodes, groupNodeRow))),
-		when(len(members) > 0, table("table.list.clients", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
+		when(len(members) > 0, table("table.list.inline", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
 			each(members, func(id *string) node { return p.memberRow(g, *id) }))),
 		when(len(members) < g.Count, el("p.note", "These are the ", len(members), " members with the most unacknowledged messages. ",
 			either(p.Name == "", el("a", href(p.Nodes.address("/groups", "name", g.Name)), "Show more"),
@@ -75,7 +75,7 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 }
 
 func groupNodeRow(n *admin.GroupNode) node {
-	return el("tr", cell("Node", n.Label()), numberCell("Members", count(n.Count)),
+	return el("tr", el("td.who", n.Label()), numberCell("Members", count(n.Count)),
 		numberCell("Unacknowledged", count(n.Pending)), numberCell("Lag", count(n.Lag)))
 }
 

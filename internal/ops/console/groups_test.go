@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"fmt"
+	"html"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,14 +13,15 @@ import (
 
 var markup = regexp.MustCompile(`(<[^>]*>|\s)+`)
 
-// expectWords checks the text of a page, in which a space stands for any markup.
+// expectWords checks the text of a page, in which a space stands for any markup. A text that begins
+// with ! must be absent.
 func (b *browser) expectWords(path string, wants ...string) {
 	b.t.Helper()
 	_, _, page := b.get(path)
-	text := markup.ReplaceAllString(page, " ")
+	text := html.UnescapeString(markup.ReplaceAllString(page, " "))
 	for _, want := range wants {
-		if !strings.Contains(text, want) {
-			b.t.Errorf("%s lacks %q: %s", path, want, text)
+		if words, isAbsent := strings.CutPrefix(want, "!"); strings.Contains(text, words) == isAbsent {
+			b.t.Errorf("%s: want %q in: %s", path, want, text)
 		}
 	}
 }

@@ -13,28 +13,43 @@ type historyChart struct {
 	title, unit string
 	scale       float64     // converts the values of the series to the unit
 	lines       [][2]string // the name of each series, and its label
-	optional    bool        // the series are always 0 on a node that does not measure them
 }
 
-func historyCharts(standalone bool) []historyChart {
-	all := []historyChart{
-		{title: "Messages per second", scale: 1, lines: [][2]string{{"received", "In"}, {"sent", "Out"}}},
-		{title: "Clients online", scale: 1, lines: [][2]string{{"clients", "Clients"}}},
-		{title: "Largest lag, in log records", scale: 1, lines: [][2]string{{"lag", "Lag"}}},
-		{title: "CPU, in percent of one core", unit: "%", scale: 100, lines: [][2]string{{"cpu", "CPU"}}, optional: true},
-		{title: "Resident memory, in MB", unit: "MB", scale: 1e-6, lines: [][2]string{{"memory", "Memory"}}, optional: true},
-		{title: "Traffic, in kB per second", unit: "kB/s", scale: 1e-3, lines: [][2]string{{"receivedBytes", "In"}, {"sentBytes", "Out"}}},
-		{title: "Connects per second", scale: 1, lines: [][2]string{{"connects", "Accepted"}, {"refused", "Refused"}}},
-		{title: "Undelivered messages per second", scale: 1, lines: [][2]string{{"dropped", "Dropped"}, {"publishesRefused", "Refused"}}},
+// trafficCharts show the result of admin.Cluster.Totals.
+var trafficCharts = []historyChart{
+	{title: "Messages per second", scale: 1, lines: [][2]string{{"received", "In"}, {"sent", "Out"}}},
+	{title: "Devices online", scale: 1, lines: [][2]string{{"devices", "Devices"}}},
+	{title: "Largest lag", scale: 1, lines: [][2]string{{"lag", "Lag"}}},
+	{
+		title: "Refused per second", scale: 1,
+		lines: [][2]string{{"refused", "Connects"}, {"publishesRefused", "Publishes"}, {"dropped", "Dropped"}},
+	},
+}
+
+// resourceCharts returns the charts for a result of Admin.Series.
+func resourceCharts(s admin.Series, standalone bool) []*chart {
+	var all []historyChart
+	// not every system reports these
+	if memory := s.Values["memory"]; len(memory) > 0 && slices.Max(memory) > 0 {
+		all = append(all,
+			historyChart{title: "CPU, in percent of one core", unit: "%", scale: 100, lines: [][2]string{{"cpu", "CPU"}}},
+			historyChart{title: "Memory", unit: "MiB", scale: 1.0 / (1 << 20), lines: [][2]string{{"memory", "Resident"}}})
 	}
+	all = append(all,
+		historyChart{
+			title: "Network", unit: "KiB/s", scale: 1.0 / (1 << 10),
+			lines: [][2]string{{"receivedBytes", "In"}, {"sentBytes", "Out"}},
+		})
+
+	last := historyChart{title: "Connects per second", scale: 1, lines: [][2]string{{"connects", "Accepted"}, {"refused", "Refused"}}}
 	if standalone {
-		all = append(all, historyChart{title: "Disk wait time, in ms", unit: "ms", scale: 1e3, lines: [][2]string{{"syncSeconds", "Wait"}}})
+		last = historyChart{title: "Disk wait time", unit: "ms", scale: 1e3, lines: [][2]string{{"syncSeconds", "Wait"}}}
 	}
-	return all
+	return chartsOf(s, append(all, last))
 }
 
-// chartsOf returns the charts of the overview, or nil if there is nothing to draw yet.
-func chartsOf(s admin.Series, standalone bool) (all []*chart) {
+// chartsOf returns the wanted charts, or nil if there is nothing to draw yet.
+func chartsOf(s admin.Series, wanted []historyChart) (all []*chart) {
 	if len(s.Times) < 2 {
 		return nil
 	}
@@ -42,11 +57,8 @@ func chartsOf(s admin.Series, standalone bool) (all []*chart) {
 	for i, t := range s.Times {
 		times[i] = float64(t)
 	}
-	measuresProcess := slices.Max(s.Values["memory"]) > 0
-	for _, h := range historyCharts(standalone) {
-		if h.optional && !measuresProcess {
-			continue
-		}
+
+	for _, h := range wanted {
 		c := &chart{ID: "chart-" + h.lines[0][0], Title: h.title, Times: times, Unit: h.unit, FromZero: true}
 		for _, line := range h.lines {
 			values := make([]float64, len(times))

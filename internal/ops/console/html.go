@@ -1,7 +1,9 @@
 package console
 
 import (
+	"bufio"
 	"fmt"
+	"io"
 	"net/url"
 	"strings"
 
@@ -79,11 +81,44 @@ func address(path string, query ...string) string {
 	return path
 }
 
-// href returns the attribute that links to address(path, query...). It returns nothing unless path
-// is a local path or a fragment, so that no link can run a script or lead to another site.
-func href(path string, query ...string) node {
+// href returns the attribute that links to address(path, query...).
+func href(path string, query ...string) node { return local("href", address(path, query...)) }
+
+// local returns an attribute whose value is a path on the console, or a fragment. For any other
+// value it returns nothing, so that no link can run a script or lead to another site.
+func local(name, path string) node {
 	// Browsers read "//host" as another site. They also read a backslash as a slash, and ignore
 	// tabs and line breaks.
-	isLocal := strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && !strings.ContainsAny(path, "\\\t\r\n")
-	return when(isLocal || strings.HasPrefix(path, "#"), attr("href", address(path, query...)))
+	switch {
+	case strings.HasPrefix(path, "#"):
+		return attr(name, path)
+	case strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && !strings.ContainsAny(path, "\\\t\r\n"):
+		return pathAttribute{name, path}
+	}
+	return nil
 }
+
+// consoleOfNode returns the attributes of a link to another node's console. Package admin has
+// checked the URL.
+func consoleOfNode(url string) node { return group(attr("href", url), attr("rel", "noreferrer")) }
+
+// pageWriter receives a page, and knows the path under which the browser sees the console. The
+// functions that build a page therefore need not know it.
+type pageWriter struct {
+	*bufio.Writer
+	prefix string // see api.PathPrefix
+}
+
+// pathAttribute is an attribute that gets the prefix of the pageWriter.
+type pathAttribute struct{ name, path string }
+
+// Render implements node.
+func (a pathAttribute) Render(w io.Writer) error {
+	if page, ok := w.(*pageWriter); ok {
+		a.path = page.prefix + a.path
+	}
+	return attr(a.name, a.path).Render(w)
+}
+
+// Type makes an element render the node inside its tag.
+func (pathAttribute) Type() g.NodeType { return g.AttributeType }

@@ -71,12 +71,12 @@ func TestOnlyRemediesLinkToTheManual(t *testing.T) {
 		b := openWith(t, false, func(o *admin.Options) {
 			o.Problems.Raise("", admin.Problem{
 				Name: "Example", Text: "the client " + name + " is stuck",
-				Hint: `docs/guides/go.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
+				Hint: `docs/operate/console.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
 			})
 		})
 		b.node.Connect(name)
 		for path, wants := range map[string][]string{
-			"/": {`<a href="/docs/guides/go.md">docs/guides/go.md</a> explains &lt;b&gt;`, `#bans</a>), not ` + missingPage},
+			"/": {`<a href="/docs/operate/console.md">The console</a> explains &lt;b&gt;`, `</a>), not ` + missingPage},
 
 			"/settings": {`href="/docs/reference/configuration.md"`}, "/bridges": {`href="/docs/guides/bridges.md"`},
 			"/clients": nil, "/why?client=" + url.QueryEscape(name): nil,
@@ -91,5 +91,37 @@ func TestOnlyRemediesLinkToTheManual(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// Each result of a search leads to the section that has the words.
+func TestSearchTheManual(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, result := open(t, false), regexp.MustCompile(`<li><a href="([^"#]*)#([^"]*)"`)
+		for search, first := range map[string]string{
+			"Trace a MESSAGE": "/docs/operate/console.md#trace-a-message", "forwardedForTrustedIPs": "", "retained bridge": "",
+		} {
+			_, _, page := b.get("/docs/README.md?search=" + url.QueryEscape(search))
+			found := result.FindAllStringSubmatch(page, -1)
+			if len(found) == 0 || !strings.Contains(page, "<mark>") || (first != "" && found[0][1]+"#"+found[0][2] != first) {
+				t.Fatalf("%q finds %q", search, found)
+			}
+			for _, m := range found[:min(len(found), 8)] {
+				if _, _, page := b.get(m[1]); !strings.Contains(page, ` id="`+m[2]+`"`) {
+					t.Errorf("%q leads to %s#%s, which does not exist", search, m[1], m[2])
+				}
+			}
+		}
+		b.expectWords("/docs/?search=retained+xyzzy", "No results for")
+	})
+}
+
+func TestSearchTheSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		for _, search := range []string{"MQTTPORT", "1883", "over+tcp"} {
+			b.expectWords("/settings?search="+search, "Description mqttPort 1883 Port for MQTT over TCP.")
+		}
+		b.expectWords("/settings?search=port+quic", "No other setting matches.")
 	})
 }

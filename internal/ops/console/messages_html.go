@@ -1,6 +1,7 @@
 package console
 
 import (
+	"maps"
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
@@ -15,14 +16,14 @@ func (p *messagesPage) render(isOperator bool) content {
 	}
 	return content{title: p.Filter, menu: "/topics", body: group(
 		p.heading(),
-		el("form.bar", attr("action", "/topics"),
+		el("form.bar", local("action", "/topics"),
 			textField("Topic or filter", "filter", p.Filter, "", attr("required")), el("button", "Watch"),
 			el("span.faint.links", "+ matches one level, # matches all remaining levels.")),
 		when(isOperator, publishForm(p.Filter, "")),
 		el("div#live-count.head", p.live(), el("h2", either(p.Live, "Messages", "Messages in the log")),
 			when(p.Live, faint(count(p.Count), " new while watching"))),
-		el("div#live-messages.scroll", p.live(), messages),
-		p.historyLinks(),
+		el("div#live-messages.scroll", p.live(), scrollable("Messages"), messages),
+		p.historyLinks(true),
 		el("div#retained.head", p.retainedHeading(isOperator, "Clear retained messages…")),
 		p.retainedList(),
 	)}
@@ -35,16 +36,22 @@ func (p *messagesPage) heading() node {
 	return group(breadcrumbs(p.Filter), el("div.head.title", el("h1.name", showSpaces(p.Filter)), when(p.Live, pauseButton())))
 }
 
-func (p *messagesPage) historyLinks() node {
+func (p *messagesPage) historyLinks(mayHaveQoS0 bool) node {
 	return el("div#live-links", p.live(),
 		when(p.Skipped != 0, el("p.warn", "Messages arrive faster than this page can list them, so it has skipped ", count(p.Skipped), ". ",
 			el("a", href("/topics", "filter", p.Filter, "before", newestInLog), "Read the log instead"))),
 		when(p.Incomplete, el("p.warn", "Part of the log could not be searched in time, so messages may be missing here. "+
 			"The link to older messages continues the search.")),
-		el("p.pages", when(!p.Live, el("a", href("/topics", "filter", p.Filter), "Back to the live view")),
-			when(p.Older != "", el("a", href("/topics", "filter", p.Filter, "before", p.Older), "Older messages"))),
-		when(!p.Coverage.Clustered, el("p.note", "QoS 0 messages have no history, because a standalone broker does not write them "+
-			"to its log. They are collected only while this page is open.")))
+		el("p.pages", when(!p.Live, el("a", href(p.Link("before", "")), "Back to the live view")),
+			when(p.Older != "", el("a", href(p.olderLink()), "Older messages"))),
+		when(mayHaveQoS0 && !p.Coverage.Clustered,
+			el("p.note", "QoS 0 messages are not stored, so they appear only while this page is open.")))
+}
+
+func (p *messagesPage) olderLink() string {
+	q := maps.Clone(p.query)
+	q.Del("message")
+	return withParameter(q, "before", p.Older)
 }
 
 func (p *messagesPage) retainedHeading(isOperator bool, action string) node {
@@ -57,10 +64,10 @@ func (p *messagesPage) retainedList() node {
 	case p.RetainedError != "":
 		return empty("The retained messages cannot be read: ", p.RetainedError)
 	case len(r.Messages) > 0:
-		return group(el("div.scroll", messageTable(r.Messages)),
+		return group(el("div#retained-list.scroll", scrollable("Retained messages"), messageTable(r.Messages)),
 			when(r.Next != "", el("p.pages", el("a", href(p.Link("after", r.Next)+"#retained"), "More retained messages"))))
 	case p.IsSystem():
-		return empty("The node keeps its $SYS values in memory. ", el("a", href("/topics", "branch", "$SYS/"), "See them in the tree"))
+		return empty("The node keeps its $SYS values in memory. ", el("a", href("/topics", "branch", systemBranch), "See them in the tree"))
 	}
 	return empty("No retained messages.")
 }
@@ -92,26 +99,20 @@ func publishForm(filter, topic string) node {
 }
 
 func messageTable(messages []admin.Seen) node {
-	return table("table.rows", group(el("th.when", "Time"), el("th.what", "Topic"), messageHeadings()),
-		each(messages, func(m *admin.Seen) node {
-			link := either(m.ID != "", href("/topics", "filter", m.Topic, "message", m.ID), href("/topics", "filter", m.Topic))
-			return el("tr", el("td.when", messageTime(m)), el("td.what", el("a.name", link, showSpaces(m.Topic))), messageCells(m))
-		}))
-}
-
-// messageHeadings returns the headings for messageCells.
-func messageHeadings() node {
-	return group(headings("Payload"), el("th.from", "Publisher"), el("th.n.tiny", "QoS"), numberHeadings("Size"))
-}
-
-func messageCells(m *admin.Seen) node {
-	return group(el("td.value", payloadPreview(m, m.Retained)), el("td.from", attr("data-before", "from "), publisher(m)),
-		qosCell(m.QoS), el("td.n", size(m.Size)))
+	columns := group(el("th.when", "Time"), el("th.what", "Topic"), headings("Payload"), el("th.from", "Publisher"), el("th.n.tiny", "QoS"),
+		numberHeadings("Size"))
+	return table("table.rows", columns, each(messages, func(m *admin.Seen) node {
+		link := either(m.ID != "", href("/topics", "filter", m.Topic, "message", m.ID), href("/topics", "filter", m.Topic))
+		return el("tr", el("td.when", messageTime(m)), el("td.what", el("a.name", link, showSpaces(m.Topic))),
+			el("td.value", payloadPreview(m, m.Retained)), el("td.from", attr("data-before", "from "), publisher(m)),
+			qosCell(m.QoS), el("td.n", size(m.Size)))
+	}))
 }
 
 // publisher returns the client and the user that published a message, or nil if they are unknown.
 func publisher(m *admin.Seen) node {
-	return when(m.Client != "", group(clientLink(m.Client), when(m.User != "", faint(" as ", m.User))))
+	return when(m.Client != "",
+		group(clientLink(m.Client), when(m.User != "" && m.User != m.Client && !admin.IsConsumer(m.Client, m.User), faint(" as ", m.User))))
 }
 
 func qosCell(qos byte) node { return el("td.n", attr("data-before", "QoS "), qos) }

@@ -23,50 +23,42 @@ func (c *Console) nodes(*http.Request) (page, error) {
 
 func (p *nodesPage) render(bool) content {
 	t := p.Cluster
-	columns := group(headings("Node", "State"), numberHeadings("Clients", "In", "Out"), headings("Version", "Console"))
 	return content{title: "Nodes", menu: nodesPath, body: group(el("h1", "Nodes"), el("div#live-nodes", live(),
-		sentence("p.banner.look", t.Error),
-		el("p.lead", t.Summary(), ".", omittedNodes(t)),
-		el("dl.numbers",
-			figure("Clients online", count(t.Clients), termtext.Plural(t.Subscriptions, "subscription")),
-			figure("Persistent sessions", count(p.Sessions), count(p.Offline), " offline"),
-			figure("Messages in", group(rate(t.Rates.Received), el("i", "/s")), size(t.Rates.ReceivedBytes), "/s"),
-			figure("Messages out", group(rate(t.Rates.Sent), el("i", "/s")), size(t.Rates.SentBytes), "/s"),
-			figure("Unacknowledged", count(t.Unacknowledged), "outgoing QoS 1 and 2"),
-			figure("Catching up", count(t.Behind),
-				either(t.Behind > 0, "at most "+termtext.Plural(t.Lag, "log record")+" behind", "no connected client is behind"))),
-		table("table.list.nodes", columns, each(p.Nodes, nodeRow)),
+		el("p.faint.total", t.Summary(), "."), clusterNotices(t), nodeTable(p.Nodes, true),
 		differencesSection(t.Comparison),
 		each(p.Nodes, nodeProblems),
-		remedy("p.foot", "The other nodes announce their figures every 5 s. See docs/operate/nodes.md for the states."),
+		remedy("p.foot", "See docs/operate/nodes.md for the states."),
 	))}
 }
 
-// clusterLine summarizes the cluster on the overview of one node.
-func clusterLine(t *admin.ClusterTotals) node {
-	if t == nil {
-		return nil
-	}
-
-	differs := t.Comparison != nil && len(t.Comparison.Differences) > 0
-	needsAttention := t.Unhealthy+t.Dead+len(t.Omitted) > 0 || t.Error != "" || differs
-	return el(either(needsAttention, "p#cluster.banner.look", "p#cluster.banner.well"),
-		"The cluster has ", el("a", href(nodesPath), t.Summary()), ". In total: ", termtext.Plural(t.Clients, "client"), " online, ",
-		rate(t.Rates.Received), " messages per second in, ", rate(t.Rates.Sent), " out.", omittedNodes(t),
-		when(differs, " ", el("a", href(nodesPath+"#differences"), "Settings differ between the nodes"), "."),
-		when(t.Error != "", " ", capital(t.Error), "."), when(t.Nodes > 1, " The rest of this page describes only this node."))
+// needsAttention reports whether a cluster has a fault that no node lists as a problem. t may be
+// nil.
+func needsAttention(t *admin.ClusterTotals) bool {
+	return t != nil && (t.Dead+len(t.Omitted) > 0 || t.Error != "" || settingsDiffer(t))
 }
 
-func omittedNodes(t *admin.ClusterTotals) node {
-	return when(len(t.Omitted) > 0, " The totals omit ", t.OmittedLabels(), ".")
+func settingsDiffer(t *admin.ClusterTotals) bool {
+	return t.Comparison != nil && len(t.Comparison.Differences) > 0
 }
 
-func nodeRow(n *admin.Node) node {
+func clusterNotices(t *admin.ClusterTotals) node {
+	return group(
+		sentence("p.banner.look", t.Error),
+		when(len(t.Omitted) > 0, el("p.banner.look", "The totals omit ", t.OmittedLabels(), ".")),
+		when(settingsDiffer(t), el("p.banner.look", el("a", href(nodesPath+"#differences"), "Settings differ between the nodes"), ".")))
+}
+
+func nodeTable(nodes []admin.Node, withDetails bool) node {
+	columns := group(headings("Node", "State"), numberHeadings("Devices", "In", "Out"), when(withDetails, headings("Version", "Console")))
+	return table("table.list.inline.nodes", columns, each(nodes, func(n *admin.Node) node { return nodeRow(n, withDetails) }))
+}
+
+func nodeRow(n *admin.Node, withDetails bool) node {
 	clients, in, out := group("–"), "–", "–"
 	var started node
 	if l := n.Load; l != nil && !n.Stale {
-		clients = el("a", href("/clients", "node", n.ID), attr("aria-label", "Clients of "+n.Ref().Label()+": "+count(l.Clients)),
-			count(l.Clients))
+		clients = el("a", href("/clients", "node", n.ID), attr("aria-label", "Clients of "+n.Ref().Label()+": "+count(l.Devices())),
+			count(l.Devices()))
 		in, out = rate(l.Rates.Received)+"/s", rate(l.Rates.Sent)+"/s"
 	}
 	if n.Started != nil {
@@ -75,13 +67,13 @@ func nodeRow(n *admin.Node) node {
 
 	console := group(cmp.Or(n.ConsoleText(), "–"))
 	if url := n.ReachableConsole(); url != "" && n.State != admin.NodeDead {
-		console = el("a.name", attr("href", url), attr("rel", "noreferrer"), url)
+		console = el("a.name", consoleOfNode(url), url)
 	}
 	return el("tr",
-		cell("Node", el("span", el("b.name", cmp.Or(n.NodeName, n.ID)),
-			when(n.NodeName != "", el("small", n.ID, when(n.Self, ", this node"))))),
-		cell("State", nodeState(n)), numberCell("Clients", clients), numberCell("In", in), numberCell("Out", out),
-		cell("Version", el("span", cmp.Or(n.Version, "–"), started)), cell("Console", console))
+		el("td.who", el("b.name", cmp.Or(n.NodeName, n.ID)), when(n.Self, " ", tag("this node")),
+			when(withDetails && n.NodeName != "", el("small", n.ID))),
+		el("td.whole", nodeState(n)), numberCell("Devices", clients), numberCell("In", in), numberCell("Out", out),
+		when(withDetails, cell("Version", el("span", cmp.Or(n.Version, "–"), started)), cell("Console", console)))
 }
 
 func nodeState(n *admin.Node) node {
@@ -92,13 +84,13 @@ func nodeState(n *admin.Node) node {
 	case n.Health == admin.HealthOK:
 		badge = el("span.state.online", "healthy")
 	case n.Health != "":
-		badge = el("span.state.ill", either(n.Health == admin.HealthWarning, "needs attention", "unavailable"))
+		badge = either(n.Health == admin.HealthWarning, el("span.state.look", "needs attention"), el("span.state.ill", "unavailable"))
 	}
 
 	var last node
 	switch {
 	case n.Stale && n.Load != nil:
-		last = el("small", "Last report ", ago(*n.Announced), " ago, with ", termtext.Plural(n.Load.Clients, "client"))
+		last = el("small", "Last report ", ago(*n.Announced), " ago, with ", termtext.Plural(n.Load.Devices(), "device"))
 	case n.Announced == nil && n.Seen != nil:
 		last = el("small", "Last heartbeat ", ago(*n.Seen), " ago")
 	}
@@ -110,9 +102,6 @@ func nodeState(n *admin.Node) node {
 func nodeProblems(n *admin.Node) node {
 	return when(len(n.Problems) > 0, el("section",
 		el("h2", either(n.Stale, "Last known problems of ", "Problems of "), n.Ref().Label()),
-		each(n.Problems, func(p *admin.Problem) node {
-			return el("div.problem", el("b", capital(p.Text)),
-				el("small", el("a", href("/docs/operate/troubleshooting.md#health-problems"), p.Name)), remedy("p", p.Hint))
-		}),
+		el("div.problems", each(n.Problems, func(p *admin.Problem) node { return (&problem{Problem: *p}).render(false) })),
 		when(n.ProblemsOmitted > 0, el("p.faint", "The node's own console shows ", n.ProblemsOmitted, " more."))))
 }

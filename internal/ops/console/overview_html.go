@@ -1,121 +1,145 @@
 package console
 
 import (
-	"fmt"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 func (p *overviewPage) render(isOperator bool) content {
+	problems := when(len(p.Problems) > 0, el("section.problems", attr("aria-label", "Problems"),
+		each(p.Problems, func(one *problem) node { return one.render(isOperator) })))
+	summary := group(problems, p.figures())
+	if p.Cluster != nil {
+		summary = group(p.figures(), p.nodes(), problems)
+	}
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		clusterLine(p.Cluster), p.health(isOperator), p.figures(), p.history(),
-		el("div.columns", el("section", p.topClients(), p.linkToAllClients()),
-			el("section", el("h2", "Busiest topics"), p.topTopics())),
-		el("p.foot", p.Version, ", started ", ago(p.Started), " ago. ", capital(p.Durability),
-			". The rates at the top are averages over the last ", seconds(p.Rates.Seconds), ".",
-			when(p.Cluster != nil, " Persistent sessions are counted across all nodes.")),
+		p.headline(), summary, p.welcome(), p.history(),
+		el("div.columns", el("section", p.devices()), el("section", el("h2", "Busiest topics", p.onThisNode()), p.topTopics())),
+		el("p.foot", "Version ", p.Version, ", running for ", ago(p.Started), ". ", capital(p.Durability), "."),
 	)}
 }
 
-func (p *overviewPage) health(isOperator bool) node {
-	title := "This node is unavailable"
-	switch p.Health {
-	case admin.HealthOK:
-		title = "This node is healthy"
-	case admin.HealthWarning:
-		title = "This node needs attention"
+func (p *overviewPage) headline() node {
+	subject, state := either(p.Cluster != nil, "The cluster", "The broker"), admin.HealthWarning
+	title := subject + " needs attention"
+	switch {
+	case p.Health == admin.HealthCritical:
+		state, title = p.Health, either(p.Cluster != nil, "This node", subject)+" is unavailable"
+	case len(p.Problems) == 0 && !needsAttention(p.Cluster):
+		state, title = admin.HealthOK, subject+" is healthy"
 	}
-	return el("section", attr("class", "health "+p.Health), el("h1", title),
-		el("p", count(p.Clients), either(p.Clients == 1, " client is", " clients are"), " online. Messages per second: ",
-			rate(p.Rates.Received), " in, ", rate(p.Rates.Sent), " out."),
-		each(p.Problems, func(problem *admin.Problem) node {
-			name := string(problem.Name)
-			return el("div.problem", attr("data-problem", name), el("b", capital(problem.Text)),
-				serverResponse(problem.Response, isOperator), remedy("p", problem.Hint),
-				el("p", el("a", href(problem.Link), attr("aria-label", "Details of "+name), "Details"), " ",
-					el("small", el("a", href("/docs/operate/troubleshooting.md#health-problems"), name))))
-		}),
-		when(len(p.Problems) == 0,
-			el("p.faint", "It found no problem with its store, its configuration, refusals, reconnects, lag or dropped messages.")))
+	return el("div", attr("class", "headline "+state), el("h1", title),
+		when(len(p.Problems) > 0, faint(termtext.Plural(len(p.Problems), "problem"))))
 }
 
 func (p *overviewPage) figures() node {
 	perSecond := func(v float64) node { return group(rate(v), el("i", "/s")) }
-	online := func(order string, n int64) node {
-		return el("a", href("/clients", "state", "online", "sort", order), count(n))
+	l, r := &p.Load, &p.Load.Rates
+	behind, lagging := "nobody is behind", href("/clients", "state", "connected", "sort", "lag")
+	switch {
+	case l.ConsumerLag > l.Lag:
+		behind, lagging = "of a bridge or webhook", href("/bridges")
+	case l.Behind > 0:
+		behind = termtext.Plural(l.Behind, "subscriber") + " behind"
 	}
-	r := &p.Rates
 	return el("dl.numbers",
-		figure("Clients online", el("a", href("/clients", "state", "online"), count(p.Clients)),
-			termtext.Plural(p.Sessions, "persistent session"), ", ", count(p.Offline), " offline"),
+		figure("Devices online", el("a", href("/clients", "state", "connected"), count(l.Devices())),
+			el("a", href("/clients", "state", "offline"), count(p.OfflineDevices), " offline with a session")),
 		figure("Messages in", perSecond(r.Received), size(r.ReceivedBytes), "/s"),
 		figure("Messages out", perSecond(r.Sent), size(r.SentBytes), "/s"),
-		figure("Unacknowledged", online("unacknowledged", p.Unacknowledged), "outgoing QoS 1 and 2"),
-		el("div", when(p.Behind != 0, attr("class", "look")), figureParts("Catching up", online("lag", p.Behind),
-			either(p.Behind != 0, "at most "+count(p.Lag)+" log records behind", "no connected client is behind"))),
-		el("div", when(r.Refused+r.PublishesRefused+r.Dropped > 0, attr("class", "look")),
-			figureParts("Connects refused", perSecond(r.Refused),
-				"publishes refused ", rate(r.PublishesRefused), "/s, messages dropped ", rate(r.Dropped), "/s")),
+		figure("Largest lag", el("a", lagging, count(l.LargestLag())), behind),
+		alarmingFigure(r.Refused+r.PublishesRefused+r.Dropped > 0, "Connects refused",
+			el("a", href("/activity", "what", "refused"), perSecond(r.Refused)),
+			when(r.PublishesRefused > 0, el("p", "publishes refused: ", rate(r.PublishesRefused), "/s")),
+			when(r.Dropped > 0, el("p", "messages dropped: ", rate(r.Dropped), "/s")),
+			when(r.PublishesRefused+r.Dropped == 0, "no message refused")),
 	)
 }
 
+func (p *overviewPage) nodes() node {
+	return el("section#cluster",
+		el("div.head", el("h2", p.Cluster.Summary()), el("a.aside", href(nodesPath), "Details of the nodes")),
+		clusterNotices(p.Cluster), nodeTable(p.Nodes, false))
+}
+
+// welcome shows the next step on a broker that has no devices.
+func (p *overviewPage) welcome() node {
+	return when(p.Load.Devices()+p.OfflineDevices == 0 && len(p.Refusals) == 0, el("section.card.welcome",
+		el("div", el("h2", "No device is connected"),
+			el("p.faint", "Copy the settings for your client, or send a message from this browser.")),
+		el("div.actions", el("a.button.primary", href("/connect"), "Connect a device"),
+			el("a.button", href("/try"), "Open the test client"))))
+}
+
 func (p *overviewPage) history() node {
-	charts := empty("The charts appear ", either(p.Day, "2 min", "20 s"), " after startup.")
+	charts := el("p.card.empty", "The charts appear ", either(p.Day, "2 min", "20 s"), " after startup.")
 	if len(p.Charts) > 0 {
 		charts = el("div.plots", each(p.Charts, func(c **chart) node { return el("figure", el("figcaption", (*c).Title), (*c).render()) }))
 	}
-	return el("section", attr("aria-labelledby", "past"),
-		el("div.head", el("h2#past", either(p.Day, "Last day", "Last hour")),
-			el("span.switch", el("a", href("/"), current(!p.Day), "Hour"), el("a", href("/", "span", "day"), current(p.Day), "Day"))),
+	link := func(title string, day, resources bool) node {
+		to := href("/", "span", either(day, "day", "hour"), "charts", either(resources, "resources", "traffic"))
+		return el("a", attr("id", "show-"+title), to, inPlace(), current(day == p.Day && resources == p.Resources), title)
+	}
+	return el("section",
+		el("div.head", el("h2", either(p.Day, "Last day", "Last hour"), when(p.Resources, p.onThisNode())),
+			el("span.switch", link("Traffic", p.Day, false), link("Resources", p.Day, true)),
+			el("span.switch", link("Hour", false, p.Resources), link("Day", true, p.Resources))),
 		charts)
 }
 
-func (p *overviewPage) topClients() node {
-	if len(p.Slowest) > 0 {
-		return group(el("h2", "Furthest behind"),
-			table("table.list", group(headings("Client"), numberHeadings("Records behind", "Unacknowledged")),
-				each(p.Slowest, func(c *admin.Busy) node {
-					return el("tr", cell("Client", clientLink(c.ID)), numberCell("Records behind", count(c.Lag)),
-						numberCell("Unacknowledged", count(c.Unacknowledged), " of ", count(c.Window)))
-				})))
-	}
-	title := el("h2", "Busiest subscribers")
-	if len(p.Busiest) == 0 {
-		return group(title, empty("No client is receiving messages."))
-	}
-	return group(title,
-		table("table.list", group(headings("Client"), numberHeadings("In", "Out")), each(p.Busiest, func(c *admin.Busy) node {
-			return el("tr", cell("Client", clientLink(c.ID)), numberCell("In", rate(c.Received), "/s"),
-				numberCell("Out", rate(c.Sent), "/s"))
-		})),
-		el("p.faint", "Averages since the previous refresh or, at first, since each client connected."))
+// onThisNode completes the heading of a part that does not cover the whole cluster.
+func (p *overviewPage) onThisNode() node {
+	return when(p.Cluster != nil && p.Cluster.Nodes > 1, el("span.scope", " on ", p.Node))
 }
 
-func (p *overviewPage) linkToAllClients() node {
-	return when(p.Cluster != nil, el("p.faint",
-		el("a", href("/clients", "state", "connected", "sort", "lag"), "Rank the clients of all nodes")))
+// devices lists the devices that the broker does not serve well or, if there are none, the busiest.
+func (p *overviewPage) devices() node {
+	heading := func(title, allNodes string) node {
+		return el("div.head", el("h2", title, p.onThisNode()), when(p.Cluster != nil, el("a.aside", href(allNodes), "All nodes")))
+	}
+	if len(p.Refusals)+len(p.Slowest) > 0 {
+		allNodes := either(len(p.Refusals) > 0, "/activity?what=refused", "/clients?state=connected&sort=lag")
+		return group(heading("Refused or behind", allNodes),
+			table("table.list.stacked.trouble", headings("Device", "Cause"),
+				group(each(p.Refusals, refusalRow), each(p.Slowest, laggingRow))))
+	}
+
+	list := el("p.card.empty", "No device is receiving messages.")
+	if len(p.Busiest) > 0 {
+		list = table("table.list.compact", group(headings("Device"), numberHeadings("In", "Out")),
+			each(p.Busiest, func(c *admin.Busy) node {
+				return el("tr", el("td", clientLink(c.ID)), el("td.n", rate(c.Received), "/s"), el("td.n", rate(c.Sent), "/s"))
+			}))
+	}
+	return group(heading("Busiest subscribers", "/clients?state=connected&sort=sent"), list)
+}
+
+func refusalRow(r *admin.Refusal) node {
+	who := subjectLink(r.Subject, r.Subject.Name)
+	if r.Subject.Name == "" {
+		who = el("span.name", r.Address)
+	}
+	return el("tr", el("td", who, when(r.Others > 0, el("small", "and ", termtext.Plural(r.Others, "other ID"), " of its user"))),
+		el("td", capital(r.Operation), " refused: ", r.Reason, small("", r.Subject.Topic)))
+}
+
+func laggingRow(c *admin.Busy) node {
+	return el("tr", el("td", clientLink(c.ID)), el("td", "Lag of ", count(c.Lag), ", with ", count(c.Unacknowledged), " unacknowledged"))
 }
 
 func (p *overviewPage) topTopics() node {
 	if len(p.TopTopics) == 0 {
-		return empty(whyNoBusyTopics(&p.Coverage))
+		return el("p.card.empty", whyNoBusyTopics(&p.Coverage))
 	}
-	return group(
-		table("table.list", group(headings("Topic"), numberHeadings("Messages", "Payload")), each(p.TopTopics, func(t *admin.Loud) node {
-			return el("tr", cell("Topic", topicLink(t.Topic)), numberCell("Messages", rate(t.Messages), "/s"),
-				numberCell("Payload", size(t.Bytes), "/s"))
-		})),
-		el("p.faint", "Averages over the last ", seconds(p.Coverage.RateSeconds), ".", sentences(p.Coverage.Notes)))
+	return table("table.list.compact", group(headings("Topic"), numberHeadings("Messages", "Payload")),
+		each(p.TopTopics, func(t *admin.Loud) node {
+			return el("tr", el("td", topicLink(t.Topic)), el("td.n", rate(t.Messages), "/s"), el("td.n", size(t.Bytes), "/s"))
+		}))
 }
 
 func whyNoBusyTopics(c *admin.Coverage) string {
 	if !c.Enabled {
 		return "Topics are not counted, because maxTopicTreeBytes is 0."
 	}
-	return "No messages in the last " + rateWindow(c) +
-		either(c.Clustered, " from the clients of this node or on the topics that it consumes.", ".")
+	return "No recent messages."
 }
-
-// rateWindow formats the period over which the topic tree averages its rates.
-func rateWindow(c *admin.Coverage) string { return fmt.Sprintf("%.1f s", c.RateSeconds) }

@@ -1,9 +1,11 @@
 package console
 
 import (
+	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // live marks an element that static/console.js replaces when it refetches the page.
@@ -14,6 +16,11 @@ func inPlace() node { return attr("data-in-place") }
 
 func pauseButton() node {
 	return el("button.quiet.pause", attr("type", "button"), attr("data-pause"), attr("hidden"), "Pause")
+}
+
+// copyButton returns a button with which static/console.js copies the text of an element.
+func copyButton(id, what string) node {
+	return el("button.quiet.copy", attr("type", "button"), attr("data-copy", id), attr("aria-label", "Copy "+what), attr("hidden"), "Copy")
 }
 
 // current marks the selected one of several links or rows.
@@ -37,11 +44,12 @@ func fact(name string, value ...any) node { return el("div", el("dt", name), el(
 
 // figure returns an entry of a list of large numbers.
 func figure(name string, value any, detail ...any) node {
-	return el("div", figureParts(name, value, detail...))
+	return alarmingFigure(false, name, value, detail...)
 }
 
-func figureParts(name string, value any, detail ...any) node {
-	return group(el("dt", name), el("dd", value), el("dd.more", detail...))
+// alarmingFigure is like figure, but stands out if the condition holds.
+func alarmingFigure(isAlarming bool, name string, value any, detail ...any) node {
+	return el(either(isAlarming, "div.look", "div"), el("dt", name), el("dd", value), el("dd.more", detail...))
 }
 
 // table returns a table with one row of headings.
@@ -76,7 +84,33 @@ func pageLinks(after, firstPage, next, nextPage, nextTitle string) node {
 		when(next != "", el("a", attr("rel", "next"), href(nextPage), nextTitle)))
 }
 
-func clientLink(id string) node { return el("a.name", href(clientPath(id)), id) }
+// clientLink links to the page of a client. It calls the session of a bridge or webhook by its
+// name.
+func clientLink(id string) node {
+	if store.KindOf(id).IsConsumer() {
+		return el("a", href(clientPath(id)), consumerLabel(id))
+	}
+	return el("a.name", href(clientPath(id)), id)
+}
+
+func consumerLabel(session string) string {
+	return store.ConsumerLabel(strings.TrimPrefix(session, store.ConsumerPrefix))
+}
+
+func userLink(name string) node { return el("a.name", href(userPath(name)), name) }
+
+// action is a link that looks like a button.
+type action struct{ title, path string }
+
+func (a *action) render() node { return el("a.button", href(a.path), a.title) }
+
+// scrollable lets the keyboard reach an element that can scroll.
+func scrollable(label string) node {
+	return group(attr("tabindex", "0"), attr("role", "group"), attr("aria-label", label))
+}
+
+// unlabeled returns the heading of a column that needs no visible one.
+func unlabeled(title string) node { return el("th", el("span.unseen", title)) }
 
 func topicLink(filter string) node {
 	return el("a.name", href("/topics", "filter", unshared(filter)), filter)
@@ -125,5 +159,8 @@ func timestampOr(t *time.Time, otherwise string) node {
 	}
 	return timestamp(*t)
 }
+
+// recently returns the age of an event, with its time as a tooltip.
+func recently(t time.Time) node { return el("time", datetime(t), attr("title", moment(t)), age(t)) }
 
 func datetime(t time.Time) node { return attr("datetime", t.Format(time.RFC3339)) }

@@ -49,7 +49,7 @@ func (c nodeChoice) field() node {
 
 // form returns the choice as a form of its own.
 func (c nodeChoice) form(path string) node {
-	return when(len(c.options) > 0, el("form.bar", attr("action", path), c.field(), el("button", "Show")))
+	return when(len(c.options) > 0, el("form.bar", local("action", path), c.field(), el("button", "Show")))
 }
 
 // address returns an address that keeps the choice.

@@ -36,13 +36,15 @@ type messagesPage struct {
 func (p *messagesPage) Link(name, value string) string { return withParameter(p.query, name, value) }
 
 // IsSystem reports whether the page shows the node's own values, which are not in the store.
-func (p *messagesPage) IsSystem() bool { return strings.HasPrefix(p.Filter, "$SYS/") }
+func (p *messagesPage) IsSystem() bool { return strings.HasPrefix(p.Filter, systemBranch) }
 
 func (c *Console) loadMessages(r *http.Request, filter string) (p messagesPage, err error) {
 	q := r.URL.Query()
 	before := q.Get("before")
 	p = messagesPage{Filter: filter, Live: before == "", query: q}
-	retained, err := c.Admin.Retained(filter, q.Get("after"), pageRows)
+	// beside a topic, it is the page of the tree
+	after := either(strings.ContainsAny(filter, "+#"), q.Get("after"), "")
+	retained, err := c.Admin.Retained(filter, after, pageRows)
 	if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.Unavailable {
 		retained, p.RetainedError = new(admin.RetainedPage), e.Detail
 	} else if err != nil {
@@ -54,7 +56,7 @@ func (c *Console) loadMessages(r *http.Request, filter string) (p messagesPage, 
 		p.Watched, err = c.loadHistory(filter, before)
 	}
 	p.Retained, p.Coverage = *retained, c.Admin.TopicCoverage()
-	api.GuardContent(r.Context(), c.payloadLog, filter, api.EachMessage(p.Messages, p.Retained.Messages)...)
+	api.GuardContent(r.Context(), c.throttledLog, filter, api.EachMessage(p.Messages, p.Retained.Messages)...)
 	return p, err
 }
 
@@ -75,7 +77,7 @@ func (c *Console) watch(r *http.Request, filter string) (page, error) {
 	return &p, err
 }
 
-// topicPage shows a single topic.
+// topicPage shows a single topic beside the tree.
 type topicPage struct {
 	messagesPage
 	Info      *admin.TopicInfo
@@ -94,7 +96,7 @@ type topicPage struct {
 	Chart  *chart
 }
 
-func (c *Console) topic(r *http.Request, name string) (_ page, err error) {
+func (c *Console) topic(r *http.Request, name string) (_ *topicPage, err error) {
 	p := &topicPage{Info: c.Admin.Topic(name)}
 	p.Receivers, err = c.Admin.Cluster().Receivers(r.Context(), name)
 	if err != nil {

@@ -9,30 +9,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-func (p *topicPage) render(isOperator bool) content {
+func (p *topicPage) render(isOperator bool) node {
 	below := href("/topics", "branch", p.Filter+"/")
-	retained := empty(either(p.IsSystem(), "The node keeps its $SYS values in memory. They cannot be cleared.", "No retained message."))
-	if len(p.Retained.Messages) > 0 {
-		retained = messageTable(p.Retained.Messages)
-	} else if p.RetainedError != "" {
-		retained = p.retainedList()
-	}
-	return content{title: p.Filter, menu: "/topics", charts: true, body: group(
-		p.heading(),
+	message, changes := p.selection()
+	return group(
+		el("div.head.title", el("h1.name", showSpaces(p.Filter)), el("a.aside.to-tree", href("#tree"), "Tree")),
 		el("div#live-state", p.live(), p.facts(),
 			when(p.Below != 0, el("p.lead", el("a", below, "Browse ", termtext.Plural(p.Below, "topic"), " below this one"))),
 			suggestions(p.Similar)),
-		el("div#live-selected", p.live(), p.selection()),
+		el("div#live-selected", p.live(), message),
 		el("div#live-plot", p.live(), p.plot()),
-		el("h2", "History"),
-		el("div#live-messages.scroll", p.live(), p.history(isOperator)),
-		p.historyLinks(),
-		el("section#live-retained", p.live(), el("div.head", p.retainedHeading(isOperator, "Clear…")), retained),
-		el("section#live-receivers", p.live(), el("h2", "Subscribers"), coverageNotice(p.Receivers.Coverage), subscribers(&p.Receivers)),
-		el("p.links", el("a", href("/why", "topic", p.Filter), "Why is a client not receiving this topic?"),
-			el("a", href("/follow", "filter", p.Filter), "Trace messages"), el("a", below, "Topics below this one")),
+		el("div#live-changes", p.live(), changes),
 		when(isOperator, publishForm("", p.Filter)),
-	)}
+		el("h2", "History"),
+		el("div#live-messages.scroll", p.live(), scrollable("History"), p.history(isOperator)),
+		p.historyLinks(p.Info == nil || p.Info.Last.QoS == 0),
+		el("section#live-retained", p.live(), p.retained(isOperator)),
+		el("section#live-receivers", p.live(), el("h2", "Subscribers"), coverageNotice(p.Receivers.Coverage), subscribers(&p.Receivers)),
+		el("div.actions.start", el("a.button", href("/why", "topic", p.Filter), "Why does a client not get this?"),
+			el("a.button", href("/follow", "filter", p.Filter), "Trace")),
+	)
 }
 
 func (p *topicPage) facts() node {
@@ -45,9 +41,9 @@ func (p *topicPage) facts() node {
 		last = age(*t.Last.Time)
 	}
 	return el("dl.facts.brief",
-		fact("Last message", last, ", QoS ", t.Last.QoS),
-		fact("Rate over the last "+rateWindow(&p.Coverage), rate(t.Rate), "/s, ", size(t.ByteRate), "/s"),
-		fact("Messages counted by this node", when(p.Coverage.Evicted != 0, "at least "), count(t.Messages)),
+		fact("Last message", last),
+		fact("Rate", rate(t.Rate), "/s, ", size(t.ByteRate), "/s"),
+		fact("Since startup", when(p.Coverage.Evicted != 0, "at least "), termtext.Plural(t.Messages, "message")),
 		fact("Retained message", p.describeRetained()))
 }
 
@@ -63,28 +59,26 @@ func (p *topicPage) describeRetained() string {
 	return "no"
 }
 
-// selection shows the selected message next to its properties and what has changed.
-func (p *topicPage) selection() node {
+// selection returns the selected message, and separately its properties and what has changed.
+func (p *topicPage) selection() (message, details node) {
 	var title string
 	switch {
 	case p.Pinned:
 		title = "Selected message"
 	case p.Selected == nil:
-		return nil
+		return nil, nil
 	case len(p.Messages) == 0:
 		title = "Retained message"
 	default:
 		title = either(p.Live, "Newest message", "Newest message on this page")
 	}
-	message, aside := empty("This message is no longer available."), node(nil)
+	message = empty("This message is no longer available.")
 	if p.Selected != nil {
 		message = p.messageCard(p.Selected)
-		aside = group(properties(p.Selected), el("h2", "Difference to the previous message"), differenceCard(p.Diff))
+		details = el("div.columns", differenceSection(p.Diff), properties(p.Selected))
 	}
-	return el("div.columns.detail",
-		el("section", el("div.head", el("h2", title), when(p.Pinned, el("a.aside", href(p.Link("message", "")), "Show the newest"))),
-			message),
-		el("section", aside))
+	heading := el("div.head", el("h2", title), when(p.Pinned, el("a.aside", href(p.Link("message", "")), "Show the newest")))
+	return el("section", heading, message), details
 }
 
 func (p *topicPage) messageCard(m *admin.Seen) node {
@@ -96,7 +90,8 @@ func (p *topicPage) messageCard(m *admin.Seen) node {
 			when(m.ID != "" && m.Size != 0, el("a.aside", href("/payload", "topic", m.Topic, "id", m.ID), "Download"))),
 		when(m.Truncated, el("p.warn", "The payload is cut. ",
 			either(m.ID != "", "Download it to see all "+size(m.Size)+".", "The node has kept only its beginning."))),
-		either(m.Size != 0, el(either(binary, "pre.hex", "pre"), lines(p.Body)), empty("The payload is empty.")))
+		either(m.Size != 0, el(either(binary, "pre#payload.hex", "pre#payload"), scrollable("Payload"), lines(p.Body)),
+			empty("The payload is empty.")))
 }
 
 func properties(m *admin.Seen) node {
@@ -109,7 +104,7 @@ func properties(m *admin.Seen) node {
 		expires = entry("Expires", "dd", moment(*m.Expires))
 	}
 	p := cmp.Or(m.Properties, &admin.MessageProperties{})
-	return group(el("h2", "MQTT 5 properties"), el("dl.card.properties", expires,
+	return el("section", el("h2", "MQTT 5 properties"), el("div#properties.card", scrollable("Properties"), el("dl.properties", expires,
 		when(p.Omitted, entry("Properties", "dd", "too large to show")),
 		when(p.ContentType != "", entry("Content type", "dd.name", p.ContentType)),
 		when(p.PayloadFormat != "", entry("Payload format", "dd", either(p.PayloadFormat == "utf8", "UTF-8", "bytes"))),
@@ -118,14 +113,14 @@ func properties(m *admin.Seen) node {
 			entry("Correlation data", "dd.name", when(p.CorrelationEncoding == "hex", tag("hex"), " "), p.CorrelationData)),
 		each(p.User, func(u *admin.UserProperty) node {
 			return entry("User property", "dd.name", el("b", u.Name), " = ", u.Value)
-		})))
+		}))))
 }
 
-func differenceCard(d *difference) node {
+func differenceSection(d *difference) node {
 	var changes node
 	switch {
 	case d == nil:
-		return empty("The previous message is not on this page.")
+		return nil
 	case d.Same:
 		changes = empty(either(d.Partial, "The beginnings of the payloads are the same.", "No value has changed."))
 	case len(d.Changes) > 0:
@@ -137,7 +132,8 @@ func differenceCard(d *difference) node {
 		changes = el("pre", lines(d.Before), when(d.Removed != "", el("del", lines(d.Removed))),
 			when(d.Added != "", el("ins", lines(d.Added))), lines(d.After))
 	}
-	return el("div.card.diff", changes, when(d.Partial, el("p.warn", "A payload is cut, so only the beginnings were compared.")))
+	return el("section", el("h2", "Difference to the previous message"), el("div#difference.card.diff", scrollable("Difference"),
+		changes, when(d.Partial, el("p.warn", "A payload is cut, so only the beginnings were compared."))))
 }
 
 func (p *topicPage) plot() node {
@@ -148,26 +144,40 @@ func (p *topicPage) plot() node {
 		return el("a.name", attr("id", "field-"+strconv.Itoa(slices.Index(p.Fields, *name))), href(p.Link("field", *name)),
 			when(p.Live, inPlace()), current(*name == p.Field), *name)
 	})
-	return group(el("h2", "Plot"), el("figure", when(len(p.Fields) > 1, el("figcaption.fields", fields)), p.Chart.render()))
+	return el("figure", el("figcaption.fields", either(len(p.Fields) > 1, fields, group("Plot"))), p.Chart.render())
 }
 
 func (p *topicPage) history(isOperator bool) node {
 	if len(p.Messages) == 0 {
-		return empty(either(p.Live, "No messages found. New messages appear here as they arrive.", "No older messages found."))
+		return el("p.card.empty", either(p.Live, "No messages found. New messages appear here as they arrive.", "No older messages found."))
 	}
-	return table("table.rows", group(el("th.when", "Time"), messageHeadings()), each(p.Messages, func(m *admin.Seen) node {
+	return p.messageTable(p.Messages, isOperator)
+}
+
+func (p *topicPage) retained(isOperator bool) node {
+	heading := el("div.head", p.retainedHeading(isOperator, "Clear…"))
+	if p.RetainedError != "" {
+		return group(heading, p.retainedList())
+	}
+	return when(len(p.Retained.Messages) > 0, heading, p.messageTable(p.Retained.Messages, isOperator))
+}
+
+// messageTable is narrower than that of a filter. A message's time links to its other details.
+func (p *topicPage) messageTable(messages []admin.Seen, isOperator bool) node {
+	columns := group(el("th.when", "Time"), headings("Payload"), el("th.from", "Publisher"), el("th.n.tiny", "QoS"))
+	return table("table.rows", columns, each(messages, func(m *admin.Seen) node {
 		at := messageTime(m)
 		if isOperator && m.ID != "" {
 			at = el("a", href(p.Link("message", m.ID)), at)
 		}
-		return el("tr", current(m.ID != "" && p.Selected != nil && m.ID == p.Selected.ID), el("td.when", at), messageCells(m))
+		return el("tr", current(m.ID != "" && p.Selected != nil && m.ID == p.Selected.ID), el("td.when", at),
+			el("td.value", payloadPreview(m, false)), el("td.from", attr("data-before", "from "), publisher(m)), qosCell(m.QoS))
 	}))
 }
 
 func subscribers(r *admin.Receivers) node {
 	if r.Count == 0 {
-		return empty(either(r.Coverage != nil, "No connected client", "No client on this node") + " has a matching subscription. " +
-			"Topics are case-sensitive, and spaces and leading slashes matter.")
+		return el("p.card.empty", "No connected client has a matching subscription.")
 	}
 	return group(
 		el("ul.names", each(r.Clients, func(id *string) node { return el("li", clientLink(*id)) }),

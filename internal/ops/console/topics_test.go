@@ -48,12 +48,13 @@ func TestTreePages(t *testing.T) {
 			c.PublishRetained(fmt.Sprint("homeassistant/sensor/", i), "on", 0)
 		}
 		c.Publish("/leading/a&b=c %", "odd", 1)
-		page := b.expect("/topics", "121 topics, 120 retained")
+		b.expect("/topics?branch=homeassistant/", "120 topics, 120 retained")
+		page := b.expect("/topics?open=", "121 topics, ")
 		page = b.expect(b.linkTo(page, "homeassistant"), ">sensor<")
 		page = b.expect(b.linkTo(page, "sensor"), ">19<", "Browse all 120 topics")
 		page = b.expect(b.linkTo(page, "Browse all 120 topics in this branch"), ">99<")
 		b.expect(b.linkTo(page, "Next page"), ">100<", ">119<")
-		b.expect(b.linkTo(b.expect("/topics?open=/&open=/leading/", "(empty)"), "a&amp;b=c %"), "<pre>odd</pre>")
+		b.expect(b.linkTo(b.expect("/topics?open=/&open=/leading/", "(empty)"), "a&amp;b=c %"), ">odd</pre>")
 
 		b.expect("/search?search=homeassistant/sensor", "120 matching topics")
 		b.expect("/search?search=ASSIST", "120 matching topics")
@@ -61,6 +62,32 @@ func TestTreePages(t *testing.T) {
 		b.expect("/topics?filter=Homeassistant/sensor/7/", "Did you mean", ">homeassistant/sensor/7<")
 		page = b.expect("/topics?filter=homeassistant/%23", "More retained messages")
 		b.expect(b.linkTo(page, "Clear retained messages…"), "Clear 120 retained messages?", `name="expect" value="120"`)
+	})
+}
+
+// The first page of Topics links to a value, and the tree stays as it is beside that value.
+func TestTreeBesideTheValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		c := b.node.Connect("dev-1")
+		for i := range 120 {
+			c.PublishRetained(fmt.Sprint("site/a/fleet/pump-", i, "/state"), fmt.Sprint("value-", i), 1)
+		}
+		c.PublishRetained("home/hall/light", "on", 1)
+
+		page := b.expect("/topics", "121 topics, ")
+		b.expect(b.linkTo(page, "state"), ">value-0</pre>", ">light<", ">pump-19<")
+		b.expect(b.linkTo(page, "light"), ">on</pre>", ">state<")
+		if page := b.expect(b.linkTo(page, "site")); strings.Contains(page, ">fleet<") || !strings.Contains(page, ">light<") {
+			t.Errorf("after collapsing a branch:\n%s", page)
+		}
+
+		// This topic is beyond the rows that a branch shows.
+		page = b.expect("/topics?filter=site/a/fleet/pump-99/state", ">value-99</pre>", ">pump-99<", `<li aria-current="true">`)
+		if page := b.expect(b.linkTo(page, "site"), ">value-99</pre>"); strings.Contains(page, ">pump-99<") {
+			t.Errorf("the last branch cannot be collapsed:\n%s", page)
+		}
+		b.expect(b.linkTo(b.expect("/topics?search=pump-11"), "site/a/fleet/pump-110/state"), ">value-110</pre>", "11 matching topics")
 	})
 }
 
@@ -80,9 +107,9 @@ func TestTopicPage(t *testing.T) {
 			{`{"a":1,"b":1e999,"c":"NaN"}`, `{"c":"NaN", "b":1e999, "a":1}`, []string{"No value has changed", `"label":"a"`}},
 			{"door is open now", "door is shut now", []string{"door is <del>open</del><ins>shut</ins> now"}},
 			{"", "\x00\xff", []string{"00000000  00 ff", "of binary data"}},
-			{"1", `{"late":"` + strings.Repeat("x", 5000) + `"}`, []string{"5.0 kB of JSON"}},
-			{"1", strings.Repeat("x", 300_000), []string{"The payload is cut. Download it to see all 300 kB."}},
-			{"1", strings.Repeat("[", 9000) + strings.Repeat("]", 9000), []string{"<pre>[[[["}},
+			{"1", `{"late":"` + strings.Repeat("x", 5000) + `"}`, []string{"4.9 KiB of JSON"}},
+			{"1", strings.Repeat("x", 300_000), []string{"The payload is cut. Download it to see all 293 KiB."}},
+			{"1", strings.Repeat("[", 9000) + strings.Repeat("]", 9000), []string{`"Payload">[[[[`}},
 			{"1", `{"` + strings.Repeat("k", 50_000) + `":[` + strings.Repeat("1,", 9000) + `1]}`, []string{"of JSON"}},
 		} {
 			name := fmt.Sprint("t/", i)

@@ -6,6 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
+const tracedRows = 25
+
 // tracePage is the data for the message tracing page.
 type tracePage struct {
 	Client, Filter string // initial values of the form
@@ -14,7 +16,7 @@ type tracePage struct {
 
 func (c *Console) traces(r *http.Request) (page, error) {
 	q := r.URL.Query()
-	found, err := c.Admin.Cluster().Traces(r.Context(), admin.AllNodes, pageRows)
+	found, err := c.Admin.Cluster().Traces(r.Context(), admin.AllNodes, tracedRows)
 	return &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: found}, err
 }
 

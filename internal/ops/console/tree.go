@@ -3,13 +3,11 @@ package console
 import (
 	"fmt"
 	"hash/fnv"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 const (
@@ -20,24 +18,24 @@ const (
 	// branch collapses an earlier one.
 	maxExpanded      = 16
 	maxExpandedBytes = 4096
+
+	systemBranch = "$SYS/"
 )
 
-// treePage is the start of Topics: either a part of the topic tree, or the results of a search.
-type treePage struct {
-	Coverage admin.Coverage
-	Nodes    *admin.NodeCoverage
+// tree is the left part of Topics: either a part of the topic tree, or the results of a search.
+type tree struct {
 	Search   string
-	Branch   string // the prefix at the top of the page
+	Branch   string // the prefix at the top
 	After    string
 	Next     string
+	Selected string // the topic beside the tree, if any
 	Totals   admin.TopicTotals
 	Rows     []treeRow
 	Similar  []string
-	Busiest  []admin.Loud
-	ByBytes  bool
 
 	query    url.Values
-	expanded []string // prefixes, least recently expanded first
+	expanded []string                      // prefixes, least recently expanded first
+	branches map[string]*admin.TopicBranch // by prefix
 }
 
 // treeRow is a level of the tree, a search result, or a link to the rest of an expanded branch.
@@ -51,92 +49,155 @@ type treeRow struct {
 	IsRest   bool
 }
 
-// topics serves the pages under /topics, which the parameter filter selects.
-func (c *Console) topics(r *http.Request) (page, error) {
-	q := r.URL.Query()
-	switch filter, search := q.Get("filter"), q.Get("search"); {
-	case strings.ContainsAny(filter, "+#"):
-		return c.watch(r, filter)
-	case filter != "":
-		return c.topic(r, filter)
-	case strings.ContainsAny(search, "+#"): // no topic contains these, so the user means a filter
-		return nil, &redirect{address("/topics", "filter", strings.TrimSpace(search))}
+func (c *Console) loadTree(q url.Values) (*tree, error) {
+	t := &tree{Search: q.Get("search"), Branch: q.Get("branch"), After: q.Get("after"), Selected: q.Get("filter"), query: q}
+	if t.Search == "" {
+		return t, c.browse(t)
 	}
-	q.Del("note")
-	p := &treePage{Search: q.Get("search"), Branch: q.Get("branch"), After: q.Get("after"), ByBytes: q.Get("by") == "bytes", query: q}
-	about := p.Branch + "#"
-	if p.Search != "" {
-		about = "search for " + p.Search
-		c.searchTopics(p)
-	} else if err := c.browse(p); err != nil {
-		return nil, err
+
+	found := c.Admin.SearchTopics(t.Search, t.After, branchRows)
+	t.Totals.Topics, t.Next = found.Total, found.Next
+	for _, one := range found.Topics {
+		totals := admin.TopicTotals{Topics: 1, Messages: one.Messages, Rate: one.Rate, Last: one.Last.Time}
+		t.Rows = append(t.Rows, treeRow{TopicNode: admin.TopicNode{Level: one.Topic, Path: one.Topic, Totals: totals, Topic: one}})
 	}
-	var topics []*admin.TopicInfo
-	for i := range p.Rows {
-		topics = append(topics, p.Rows[i].Topic)
+	if found.Total == 0 && t.Selected == "" {
+		t.Similar = c.Admin.SimilarTopics(t.Search, fewRows)
 	}
-	api.GuardContent(r.Context(), c.payloadLog, about, api.LastMessages(topics)...)
-	p.Coverage, p.Nodes = c.Admin.TopicCoverage(), c.Admin.Cluster().LocalCoverage()
-	return p, nil
+	return t, nil
 }
 
-func (c *Console) searchTopics(p *treePage) {
-	found := c.Admin.SearchTopics(p.Search, p.After, branchRows)
-	p.Totals.Topics, p.Next = found.Total, found.Next
-	for _, t := range found.Topics {
-		totals := admin.TopicTotals{Topics: 1, Messages: t.Messages, Rate: t.Rate, Last: t.Last.Time}
-		p.Rows = append(p.Rows, treeRow{TopicNode: admin.TopicNode{Level: t.Topic, Path: t.Topic, Totals: totals, Topic: t}})
+// browse expands the branches in the address. If it has none, it expands those that lead to the
+// selected topic, or else to the first values.
+func (c *Console) browse(t *tree) error {
+	var path []ancestor // of the selected topic, below the top
+	for _, a := range prefixes(t.Selected) {
+		if len(a.Prefix) > len(t.Branch) && strings.HasPrefix(a.Prefix, t.Branch) {
+			path = append(path, a)
+		}
 	}
-	if found.Total == 0 {
-		p.Similar = c.Admin.SimilarTopics(p.Search, fewRows)
+
+	open, isExplicit := t.query["open"]
+	t.expanded = slices.DeleteFunc(slices.Clone(open[max(0, len(open)-maxExpanded):]), func(prefix string) bool { return prefix == "" })
+	for _, a := range path {
+		if !isExplicit {
+			t.expanded = append(t.expanded, a.Prefix)
+		}
 	}
+	if err := c.fetchBranches(t, path); err != nil {
+		return err
+	}
+	if !isExplicit && t.Selected == "" {
+		if err := c.expandToValues(t); err != nil {
+			return err
+		}
+	}
+	t.addRows(t.Branch, 0)
+	return nil
 }
 
-func (c *Console) browse(p *treePage) error {
-	p.expanded = p.query["open"]
-	p.expanded = p.expanded[max(0, len(p.expanded)-maxExpanded):]
-	queries := []admin.BranchQuery{{Prefix: p.Branch, After: p.After, Limit: branchRows}}
-	for _, prefix := range p.expanded {
+// fetchBranches reads the top and the expanded branches in one scan of the tree.
+func (c *Console) fetchBranches(t *tree, path []ancestor) error {
+	queries := []admin.BranchQuery{{Prefix: systemBranch, Limit: 1}, {Prefix: t.Branch, After: t.After, Limit: branchRows}}
+	for _, prefix := range t.expanded {
 		queries = append(queries, admin.BranchQuery{Prefix: prefix, Limit: nestedRows})
 	}
-	branches, err := c.Admin.Branches(queries...)
+	whole := len(queries)
+	// The way to the selected topic is shown even if it lies beyond the first rows of a branch.
+	for _, a := range path {
+		level, _, _ := strings.Cut(t.Selected[len(a.Prefix):], "/")
+		queries = append(queries, admin.BranchQuery{Prefix: a.Prefix, After: level, Limit: 1})
+	}
+	found, err := c.Admin.Branches(queries...)
 	if err != nil {
 		return err
 	}
-	p.Totals, p.Next = branches[0].Totals, branches[0].Next
-	p.addRows(&branches[0], branches[1:], 0)
-	if p.IsStart() {
-		p.Busiest = c.Admin.TopTopics(p.ByBytes, fewRows)
+
+	t.branches = map[string]*admin.TopicBranch{}
+	for i := whole - 1; i > 0; i-- {
+		t.branches[queries[i].Prefix] = &found[i]
+	}
+	for i := whole; i < len(queries); i++ {
+		b, wanted := t.branches[queries[i].Prefix], found[i].Children
+		isWanted := func(n admin.TopicNode) bool { return n.Level == queries[i].After }
+		if b != nil && slices.ContainsFunc(wanted, isWanted) && !slices.ContainsFunc(b.Children, isWanted) {
+			b.Children = append(b.Children, wanted[0])
+		}
+	}
+
+	top := &found[1]
+	t.Totals, t.Next = top.Totals, top.Next
+	if t.Branch == "" { // the broker's own topics come last, and are not counted
+		system := &found[0].Totals
+		t.Totals.Topics, t.Totals.Rate = t.Totals.Topics-system.Topics, max(t.Totals.Rate-system.Rate, 0)
+		slices.SortStableFunc(top.Children,
+			func(a, b admin.TopicNode) int { return either(isSystem(&a), 1, 0) - either(isSystem(&b), 1, 0) })
 	}
 	return nil
 }
 
-// IsStart reports whether the page shows the beginning of the whole tree.
-func (p *treePage) IsStart() bool { return p.Search == "" && p.Branch == "" && p.After == "" }
+func isSystem(n *admin.TopicNode) bool { return n.Path+"/" == systemBranch }
 
-// addRows adds the children of b, each followed by its own children if it is expanded. nested holds
-// the branches for p.expanded.
-func (p *treePage) addRows(b *admin.TopicBranch, nested []admin.TopicBranch, depth int) {
-	for _, child := range b.Children {
-		row := treeRow{TopicNode: child, Depth: depth}
-		i := slices.Index(p.expanded, child.Path+"/")
+// expandToValues expands the small branches, and the first child of each large one, so that values
+// are visible without a click. Each level takes a scan of the tree.
+func (c *Console) expandToValues(t *tree) error {
+	const maxLevels, maxRows = 5, 60
+	parents, rows := []string{t.Branch}, 0
+	for level := 0; level < maxLevels && len(parents) > 0; level++ {
+		var queries []admin.BranchQuery
+		for _, prefix := range parents {
+			b := t.branches[prefix]
+			rows += len(b.Children)
+			isSmall := b.Totals.Topics <= nestedRows || (level == 0 && len(b.Children) <= fewRows)
+			for _, child := range b.Children {
+				isFirst := len(queries) == 0
+				if child.Below == 0 || isSystem(&child) || len(t.expanded) == maxExpanded || (rows > maxRows && !isFirst) {
+					continue
+				}
+				t.expanded = append(t.expanded, child.Path+"/")
+				queries = append(queries, admin.BranchQuery{Prefix: child.Path + "/", Limit: nestedRows})
+				if !isSmall {
+					break
+				}
+			}
+		}
+		if len(queries) == 0 {
+			break
+		}
+
+		found, err := c.Admin.Branches(queries...)
+		if err != nil {
+			return err
+		}
+		parents = nil
+		for i, q := range queries {
+			t.branches[q.Prefix], parents = &found[i], append(parents, q.Prefix)
+		}
+	}
+	return nil
+}
+
+// addRows adds the children of a branch, each followed by its own children if it is expanded.
+func (t *tree) addRows(prefix string, depth int) {
+	for _, child := range t.branches[prefix].Children {
+		row, below := treeRow{TopicNode: child, Depth: depth}, child.Path+"/"
 		if child.Below > 0 {
 			hash := fnv.New64a()
 			_, _ = hash.Write([]byte(child.Path)) // never fails
-			row.ID, row.Expanded = fmt.Sprintf("branch-%x", hash.Sum64()), i >= 0
+			row.ID, row.Expanded = fmt.Sprintf("branch-%x", hash.Sum64()), slices.Contains(t.expanded, below)
 			if depth < maxExpanded {
-				row.Toggle = withParameter(p.query, "open", toggle(p.expanded, child.Path+"/")...) + "#" + row.ID
+				row.Toggle = withExpanded(t.query, toggle(t.expanded, below)) + "#" + row.ID
 			} else { // too deep for this page, so the branch gets its own
-				row.Toggle, row.OwnPage = address("/topics", "branch", child.Path+"/"), true
+				row.Toggle, row.OwnPage = address("/topics", "branch", below), true
 			}
 		}
-		p.Rows = append(p.Rows, row)
+		t.Rows = append(t.Rows, row)
 		if !row.Expanded {
 			continue
 		}
-		p.addRows(&nested[i], nested, depth+1)
-		if nested[i].Next != "" {
-			p.Rows = append(p.Rows, treeRow{TopicNode: child, Depth: depth + 1, IsRest: true})
+		t.addRows(below, depth+1)
+		if t.branches[below].Next != "" {
+			t.Rows = append(t.Rows, treeRow{TopicNode: child, Depth: depth + 1, IsRest: true})
 		}
 	}
 }
@@ -159,7 +220,24 @@ func toggle(expanded []string, prefix string) []string {
 }
 
 // Link returns the address of this page with one parameter changed.
-func (p *treePage) Link(name, value string) string { return withParameter(p.query, name, value) }
+func (t *tree) Link(name, value string) string { return withParameter(t.query, name, value) }
+
+// linkTo returns the address that shows a topic beside the tree as it is now.
+func (t *tree) linkTo(topic string) string {
+	q := url.Values{"filter": {topic}}
+	for _, name := range []string{"search", "branch", "after"} {
+		if value := t.query.Get(name); value != "" {
+			q.Set(name, value)
+		}
+	}
+	return withExpanded(q, t.expanded)
+}
+
+// withExpanded is like withParameter for the expanded branches. An empty parameter says that there
+// are none, because the page would otherwise choose some.
+func withExpanded(query url.Values, expanded []string) string {
+	return withParameter(query, "open", slices.Clone(expanded)...) + either(len(expanded) == 0, "&open=", "")
+}
 
 // withParameter returns the address of /topics with the given query, in which one parameter is
 // replaced. An empty value removes the parameter.

@@ -25,9 +25,10 @@ func testClient() node {
 			el("button", "Subscribe"), " ", el("button.quiet", attr("name", "unsubscribe"), "Unsubscribe")),
 		form("form#try-publish.bar", textField("Topic", "topic", "", "", attr("required")), textField("Payload", "payload", "", ""),
 			qosField(), retainField(), el("button", "Publish")),
-		el("section", attr("hidden"), el("h2", "Answers from the broker"), el("div.scroll",
-			table("table.list.log", headings("Time", "Request", "Result"), group(attr("id", "try-results"), attr("aria-live", "polite"))))),
+		el("section", attr("hidden"), el("h2", "Answers from the broker"), el("div.scroll", scrollable("Answers"),
+			table("table.list.stacked.log", headings("Time", "Request", "Result"),
+				group(attr("id", "try-results"), attr("aria-live", "polite"))))),
 		el("section", attr("hidden"), el("h2", "Received messages"),
-			table("table.list.log", headings("Time", "Topic", "Payload", "QoS"), attr("id", "try-messages"))),
-		el("script", attr("type", "module"), attr("src", "/static/try.js")))
+			table("table.list.stacked.log", headings("Time", "Topic", "Payload", "QoS"), attr("id", "try-messages"))),
+		el("script", attr("type", "module"), local("src", "/static/try.js")))
 }

@@ -17,6 +17,8 @@ func (c *Console) handleUsers() {
 	c.handle("GET /users", operator.ViewUsers, c.users)
 	c.handle("GET /users/set", operator.Provision, c.confirmSetUser)
 	c.handle("POST /users/set", operator.Provision, c.setUser)
+	c.handle("GET /users/import", operator.Provision, c.askForUsersFile)
+	c.mux.HandleFunc("POST /users/import", c.importUsers)
 	c.handle("GET /users/end-old", operator.Provision, c.confirmEndOld)
 	c.handle("POST /users/end-old", operator.Provision, c.endOld)
 	c.handle("GET /users/delete", operator.Provision, c.confirmDeleteUser)
@@ -24,14 +26,20 @@ func (c *Console) handleUsers() {
 }
 
 type usersPage struct {
-	admin.UserPage
-	Search, After string
-	Role          operator.Role
+	admin.UserList // without Presences for a role that may not view clients
+	Search, After  string
+	State          admin.UserState
+	Role           operator.Role
 }
 
 func (c *Console) users(r *http.Request) (_ page, err error) {
 	p := &usersPage{Search: r.FormValue("search"), After: r.FormValue("after"), Role: operator.CallerOf(r.Context()).Role}
-	p.UserPage, err = c.Admin.Users(p.Search, p.After, pageRows)
+	if !p.Role.May(operator.View) {
+		p.UserPage, err = c.Admin.Users(p.Search, p.After, pageRows)
+		return p, err
+	}
+	p.State = admin.UserState(r.FormValue("state"))
+	p.UserList, err = c.Admin.Cluster().Users(r.Context(), p.Search, p.After, p.State, pageRows)
 	return p, err
 }
 
@@ -52,7 +60,7 @@ func (c *Console) confirmSetUser(r *http.Request) (page, error) {
 }
 
 // passwordPage shows a generated password.
-type passwordPage admin.UserResult
+type passwordPage struct{ admin.UserResult }
 
 // setUser responds with the password instead of a redirect, so that the node need not keep it. A
 // reload then posts the form again, which the revision in the form makes harmless.
@@ -81,7 +89,7 @@ func (c *Console) setUser(r *http.Request) (page, error) {
 	if results[0].Password == "" {
 		return nil, &redirect{address(usersPath, "search", name, "note", "user-"+results[0].Result)}
 	}
-	return (*passwordPage)(&results[0]), nil
+	return &passwordPage{results[0]}, nil
 }
 
 type endOldPage struct{ admin.User }

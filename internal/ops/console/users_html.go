@@ -6,41 +6,85 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
+var userStates = []option{
+	{"", "any"}, {string(admin.UserOnline), "online"}, {string(admin.UserRefused), "refused"}, {string(admin.UserBanned), "banned"},
+}
+
 // render returns a list that is not live, because each refresh would search all users.
 func (p *usersPage) render(bool) content {
-	mayChange := p.Role.May(operator.Provision)
+	mayChange, mayView := p.Role.May(operator.Provision), p.Role.May(operator.View)
 	list := when(p.Total > 0, empty("No users were found."))
 	if len(p.Users) > 0 {
-		list = table("table.list", group(headings("User", "Password set", "Old password valid until"), when(mayChange, el("td"))),
-			each(p.Users, p.row))
+		columns := group(headings("User"), when(mayView, headings("State")), headings("Password set"),
+			when(mayChange, unlabeled("Actions")))
+		list = table("table.list.inline.users", columns, each(p.Users, p.row))
 	}
+	first := address(usersPath, "search", p.Search, "state", string(p.State))
+	next := address(usersPath, "search", p.Search, "state", string(p.State), "after", p.Next)
 	return content{title: "Users", menu: usersPath, body: group(
 		el("h1", "Users"),
 		each(p.Notes, func(note *string) node { return el("p.banner.look", *note) }),
-		el("div.columns",
-			el("form.bar", attr("action", usersPath), textField("Name contains", "search", p.Search, ""), el("button.quiet", "Search")),
-			when(mayChange, el("form.bar", attr("action", "/users/set"),
+		el("div.toolbar",
+			el("form.bar", local("action", usersPath), textField("Name contains", "search", p.Search, ""),
+				when(mayView, dropDown("State", "state", string(p.State), userStates, attr("class", "narrow"))),
+				el("button.quiet", "Search")),
+			when(mayChange, el("form.bar", local("action", "/users/set"),
 				textField("New user", "username", "", "pump-7", attr("class", "name"), attr("required"), attr("autocapitalize", "none")),
-				el("button.quiet", "Add…")))),
-		el("p.faint", "The broker stores ", termtext.Plural(p.Total, "MQTT user"), ". The users of password files are not listed."),
-		list,
-		pageLinks(p.After, address(usersPath, "search", p.Search),
-			p.Next, address(usersPath, "search", p.Search, "after", p.Next), "Next page"),
+				el("button", "Add…"), el("a.button", href("/users/import"), "Import a file…")))),
+		coverageNotice(p.Coverage),
+		el("p.faint.total", "The broker stores ", termtext.Plural(p.Total, "MQTT user"), ".",
+			when(p.Total == 0, " The users of password files are not listed.")),
+		list, pageLinks(p.After, first, p.Next, next, "Next page"),
 	)}
 }
 
 func (p *usersPage) row(u *admin.User) node {
-	name := either(p.Role.May(operator.View), el("a.name", href("/clients", "user", u.Username), u.Username), el("span.name", u.Username))
+	mayChange, seen := p.Role.May(operator.Provision), p.Presences[u.Username]
+	name, state := el("span.name", u.Username), node(nil)
+	if seen != nil {
+		name, state = userLink(u.Username), el("td.whole", userBadge(seen.State()), " ", el("small", describePresence(seen)))
+	}
 	return el("tr",
-		cell("User", el("span", name, small("only with the client ID ", u.ClientID), small("shadowed by ", u.ShadowedBy),
-			small("overrides ", u.Overrides))),
-		cell("Password set", timestamp(u.Changed)),
-		cell("Old password valid until", when(u.OldPasswordUntil != nil, el("span", timestampOr(u.OldPasswordUntil, ""),
-			when(p.Role.May(operator.View), " · ", el("a", href("/clients", "user", u.Username, "oldPassword", "true"), "Who uses it?")),
-			when(p.Role.May(operator.Provision), " · ", el("a", href("/users/end-old", "username", u.Username), "End now…"))))),
-		when(p.Role.May(operator.Provision), el("td.n", el("span",
-			el("a", href("/users/set", "username", u.Username), "Rotate…"), " · ",
-			el("a", href("/users/delete", "username", u.Username), "Delete…")))))
+		el("td.who", name, small("only with the client ID ", u.ClientID), small("shadowed by ", u.ShadowedBy),
+			small("overrides ", u.Overrides)),
+		state,
+		cell("Password set", el("span", recently(u.Changed), when(u.OldPasswordUntil != nil, el("small",
+			"Old password valid until ", timestampOr(u.OldPasswordUntil, ""),
+			when(seen != nil, " · ", el("a", href("/clients", "user", u.Username, "oldPassword", "true"), "Who uses it?")),
+			when(mayChange, " · ", el("a", href("/users/end-old", "username", u.Username), "End now…")))))),
+		when(mayChange, el("td.n.row-actions",
+			el("a", href("/users/set", "username", u.Username), "Rotate…"), " ",
+			el("a", href("/users/delete", "username", u.Username), "Delete…"))))
+}
+
+func userBadge(state admin.UserState) node {
+	switch state {
+	case admin.UserOnline:
+		return el("span.state.online", "online")
+	case admin.UserRefused:
+		return el("span.state.look", "refused")
+	case admin.UserBanned:
+		return el("span.state.ill", "banned")
+	case admin.UserOffline:
+		return el("span.state", "offline")
+	}
+	return el("span.state.unknown", "not seen recently")
+}
+
+// describePresence returns the detail that goes with a user's state.
+func describePresence(p *admin.Presence) node {
+	switch p.State() {
+	case admin.UserBanned:
+		return group(when(p.Ban.Expires != nil, "until ", timestampOr(p.Ban.Expires, ""), " "), p.Ban.Reason)
+	case admin.UserOnline:
+		return group(either(p.Connections > 1, termtext.Plural(p.Connections, "connection"), "for "+ago(p.Since)),
+			when(p.IsRefused(), ", ", el("span.warn", "but refused ", recently(p.Refused.Time))))
+	case admin.UserRefused:
+		return group(recently(p.Refused.Time), ": ", p.Refused.Reason)
+	case admin.UserOffline:
+		return either(p.Ended.Time.IsZero(), group("with a session"), group("for ", ago(p.Ended.Time)))
+	}
+	return nil
 }
 
 var keepOldDurations = []option{
@@ -62,12 +106,14 @@ func (p *setUserPage) render(bool) content {
 	)}
 }
 
-func (p *passwordPage) render(bool) content {
+func (p *passwordPage) render(isOperator bool) content {
 	return content{title: "New password", menu: usersPath, body: el("section.health.question",
 		el("h1", "Copy the password now"),
 		el("p", notes["user-"+p.Result], " The broker stores only a hash, so it cannot show the password again."),
-		el("dl.facts.credentials", fact("User", el("span.name", p.Username)), fact("Password", el("span#password.name", p.Password))),
-		el("div.confirm", el("a.button", href(usersPath), "Back to the users")),
+		el("dl.facts.credentials", fact("User", el("span.name", p.Username)),
+			fact("Password", el("span#password.name", p.Password), " ", copyButton("password", "the password"))),
+		el("div.confirm", el("a.button", href(usersPath), "Back to the users"),
+			when(isOperator, el("a.button", href("/connect", "user", p.Username), "Client settings"))),
 	)}
 }
 

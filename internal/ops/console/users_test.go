@@ -66,7 +66,7 @@ func TestProvisionerSeesOnlyUsers(t *testing.T) {
 		// The routes come from the source, so that a new page is covered too.
 		source, err := os.ReadFile("console.go")
 		testutil.Must(t, err)
-		routes := regexp.MustCompile(`(?i)\.handle(\w*)\("(GET |POST )?(/[a-z/]+)"`).FindAllStringSubmatch(string(source), -1)
+		routes := regexp.MustCompile(`(?i)\.handle(\w*)\("(GET |POST )?(/[a-z/.]+)"`).FindAllStringSubmatch(string(source), -1)
 		if len(routes) < 25 {
 			t.Fatalf("found only %d routes", len(routes))
 		}
@@ -91,7 +91,7 @@ func TestViewerCannotChangeUsers(t *testing.T) {
 		if status != http.StatusOK || strings.Contains(page, "/users/set") {
 			t.Errorf("%d %s", status, page)
 		}
-		for _, path := range []string{"/users/set", "/users/delete"} {
+		for _, path := range []string{"/users/set", "/users/delete", "/users/import"} {
 			if status, _, _ := b.post(path, url.Values{"username": {"a"}}); status != http.StatusForbidden {
 				t.Errorf("%s: %d", path, status)
 			}

@@ -66,7 +66,7 @@ func (r *reclaimer) explainFull() (cause, hint string) {
 	case r.ledger.Sizes().IsNegligible(largest):
 		return "the store itself holds little", removeOthers + ", or lower diskReserve"
 	case largest == backlog:
-		return cause, "let the subscribers read their backlog, delete their sessions (see rocketmqtt sessions list), or " + enlarge
+		return cause, "let the subscribers read their backlog, delete their sessions (rocketmqtt sessions list), or " + enlarge
 	case largest == delayed:
 		return fmt.Sprintf("delayed messages take %d bytes", delayed), "cancel delayed messages, or " + enlarge
 	}

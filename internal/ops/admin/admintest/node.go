@@ -48,6 +48,8 @@ type Node struct {
 type Options struct {
 	Session func(*session.Options) // modifies the session manager's options
 	Admin   func(*admin.Options)   // modifies the Admin's options
+
+	TopicTreeBytes int64 // by default, the smallest size
 }
 
 type acceptAll struct{}
@@ -79,7 +81,7 @@ func Start(t testing.TB, o Options) *Node {
 		Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
-	topics := topictree.Attach(so.Router, topictree.MinBytes)
+	topics := topictree.Attach(so.Router, max(o.TopicTreeBytes, topictree.MinBytes))
 	if o.Session != nil {
 		o.Session(&so)
 	}

@@ -14,20 +14,13 @@
 
 (() => {
   const font = "12px system-ui, sans-serif";
-  const lineColors = ["--accent", "--look", "--ill", "--faint"];
+  const lineColors = ["--accent", "--second", "--ill"];
   const darkScheme = matchMedia("(prefers-color-scheme: dark)");
   const precise = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 10 });
   const compact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 6 });
   const formatTime = uPlot.fmtDate("{MMM} {D} {HH}:{mm}:{ss}");
-  // Each row has the smallest step between ticks in seconds, and their format. In the last three,
-  // the first tick of each day also shows the date.
-  const withDate = ["\n{MMM} {D}", null, "\n{MMM} {D}", null, null, null, 1];
-  const timeTicks = [
-    [86400, "{MMM} {D}", null, null, null, null, null, null, 1],
-    [60, "{HH}:{mm}", ...withDate],
-    [1, "{HH}:{mm}:{ss}", ...withDate],
-    [0.001, "{HH}:{mm}:{ss}.{fff}", ...withDate],
-  ];
+  // Each row has the smallest step between ticks in seconds, and their format.
+  const timeTicks = [[86400, "{MMM} {D}"], [60, "{HH}:{mm}"], [1, "{HH}:{mm}:{ss}"], [0.001, "{HH}:{mm}:{ss}.{fff}"]];
 
   /** @type {(element: HTMLElement) => number} The stylesheet sets the height of the plot. */
   const heightOf = (element) => parseFloat(getComputedStyle(element).minHeight);
@@ -55,7 +48,9 @@
     const axis = { stroke: resolveColor(element, "--faint"), font, grid, ticks: { show: false } };
     const inZone = (seconds) => new Date((seconds + data.zoneOffset + new Date(seconds * 1000).getTimezoneOffset() * 60) * 1000);
     const around = (seconds = Date.now() / 1000) => [seconds - 2, seconds + 2];
-    // Without a pointer on the chart, the legend shows the newest values.
+    const stroke = (i) => resolveColor(element, lineColors[i % lineColors.length]);
+    const isWhole = (plot) => plot.data.slice(1).every((values) => values.every(Number.isInteger));
+    // Without a pointer on a chart, the legend shows the newest values.
     const legend = (format) => (plot, value, series, index) => {
       const shown = index === null ? plot.data[series].at(-1) : value;
       return shown === null || shown === undefined ? "" : format(shown);
@@ -65,27 +60,30 @@
       height: heightOf(element),
       padding: [10, 28, 0, 0],
       tzDate: inZone,
-      cursor: { y: false, drag: { x: false, y: false } },
+      // All charts of a page share their cursor.
+      cursor: { y: false, drag: { x: false, y: false }, sync: { key: "page" } },
       scales: {
         // uPlot would stretch a single instant to several years
         x: { range: (plot) => (plot.data[0].at(-1) > plot.data[0][0] ? [plot.data[0][0], plot.data[0].at(-1)] : around(plot.data[0][0])) },
         y: data.fromZero ? { range: (_, min, max) => uPlot.rangeNum(0, max || 1, 0.1, true) } : {},
       },
       axes: [
-        { ...axis, values: timeTicks, space: 90, size: 42 },
+        { ...axis, values: timeTicks, space: 90, size: 26, grid: { show: false } },
         {
           ...axis,
-          values: (_, ticks) => ticks.map((tick) => (Math.abs(tick) < 1e5 ? precise : compact).format(tick)),
-          size: (_, labels) => 18 + 7 * Math.max(3, ...(labels ?? []).map((label) => label.length)),
+          values: (_, ticks) => ticks.map((tick) => (tick === null ? "" : (Math.abs(tick) < 1e5 ? precise : compact).format(tick))),
+          filter: (plot, ticks) => (isWhole(plot) ? ticks.map((tick) => (Number.isInteger(tick) ? tick : null)) : ticks),
+          size: (_, labels) => 12 + 7 * Math.max(3, ...(labels ?? []).map((label) => label.length)),
         },
       ],
       series: [
-        { label: "Time", value: legend((seconds) => `${formatTime(inZone(seconds))} ${data.zone}`) },
+        { label: "Time", value: (_, seconds) => (seconds === null ? "" : `${formatTime(inZone(seconds))} ${data.zone}`) },
         ...data.series.map((series, i) => ({
           label: series.label,
-          stroke: resolveColor(element, lineColors[i % lineColors.length]),
+          stroke: stroke(i),
+          fill: data.fromZero && i === 0 ? stroke(i).replace(")", ", 0.09)") : undefined,
           width: 1.8,
-          points: { fill: resolveColor(element, "--paper") },
+          points: { show: (plot) => plot.data[0].length < 3 },
           value: legend((value) => `${precise.format(value)} ${data.unit}`.trim()),
         })),
       ],

@@ -1,11 +1,12 @@
-// Refetches the page every two seconds and replaces its live sections, and makes the / key focus
-// the search box. The pages also work without this script.
+// Refetches the page every two seconds and replaces its live sections. It also makes the / key
+// focus the search box, and copies text. The pages work without this script.
 //
 // Pages use these attributes:
 //
 //   data-live      on an element with an ID: its contents are refreshed
 //   data-pause     on a hidden button: it pauses and resumes the refreshing
 //   data-in-place  on a link: following it changes only live sections, so the page is not reloaded
+//   data-copy      on a hidden button: it copies the text of the element with this ID
 "use strict";
 
 const refreshInterval = 2000;
@@ -29,7 +30,8 @@ function isBusy(part) {
 }
 
 /**
- * Replaces the contents of a live section. Charts are kept and only get new data.
+ * Replaces the contents of a live section. Charts are kept and only get new data. Elements with an
+ * ID keep their scroll position, and stay open.
  * @param {Element} part
  * @param {Element} fresh
  */
@@ -38,6 +40,7 @@ function replace(part, fresh) {
   shown.set(part, fresh.innerHTML);
   const focusedID = part.contains(document.activeElement) ? document.activeElement.id : "";
   const charts = part.querySelectorAll("time-chart");
+  const states = [...part.querySelectorAll("[id]")].map((e) => ({ id: e.id, top: e.scrollTop, left: e.scrollLeft, open: e.open }));
   part.replaceChildren(...fresh.childNodes);
   for (const chart of charts) {
     const successor = document.getElementById(chart.id);
@@ -45,6 +48,11 @@ function replace(part, fresh) {
     successor.replaceWith(chart);
     chart.dataset.chart = successor.dataset.chart;
     chart.ariaLabel = successor.ariaLabel;
+  }
+  for (const { id, top, left, open } of states) {
+    const successor = document.getElementById(id);
+    if (successor && open) successor.open = true;
+    if (top || left) successor?.scrollTo(left, top);
   }
   if (focusedID) document.getElementById(focusedID)?.focus({ preventScroll: true });
 }
@@ -105,3 +113,37 @@ document.addEventListener("click", (event) => {
   history.replaceState(null, "", link.href.replace(/#.*/, ""));
   refresh(true);
 });
+
+/**
+ * Copies the text of an element. The clipboard API needs HTTPS or localhost, but a console on a
+ * local network often has neither.
+ * @param {Element} source
+ * @returns {Promise<boolean>}
+ */
+async function copy(source) {
+  document.getSelection().selectAllChildren(source);
+  try {
+    await navigator.clipboard.writeText(source.textContent);
+    return true;
+  } catch {
+    return document.execCommand("copy");
+  }
+}
+
+for (const button of document.querySelectorAll("[data-copy]")) {
+  button.hidden = false;
+  button.addEventListener("click", async () => {
+    button.textContent = (await copy(document.getElementById(button.dataset.copy))) ? "Copied" : "Press Ctrl+C";
+    setTimeout(() => (button.textContent = "Copy"), 2000);
+  });
+}
+
+// Selecting a topic loads a new page, on which the tree should be where it was.
+const selectedRow = document.querySelector("#tree [aria-current]");
+if (selectedRow) {
+  const tree = selectedRow.parentElement;
+  tree.scrollTop = Number(sessionStorage.getItem("tree"));
+  const top = selectedRow.offsetTop - tree.scrollTop;
+  if (top < 0 || top + selectedRow.offsetHeight > tree.clientHeight) tree.scrollTop = selectedRow.offsetTop - tree.clientHeight / 2;
+}
+addEventListener("pagehide", () => sessionStorage.setItem("tree", document.getElementById("tree")?.scrollTop ?? 0));

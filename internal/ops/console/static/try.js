@@ -64,6 +64,7 @@ function addRow(table, ...cells) {
 function showMessage({ message, properties }) {
   const payload = document.createElement("td");
   payload.append(element("pre", showBytes(message.payload).split(/\r?\n/).map(reveal).join("\n")));
+  payload.firstChild.tabIndex = 0; // it can scroll
   for (const [name, value] of properties) {
     payload.append(element("small", reveal(`${name}: ${value instanceof Uint8Array ? showBytes(value) : value}`)));
   }
@@ -113,7 +114,7 @@ function showState(now) {
 
 /** One connection to the broker. */
 class Connection {
-  #socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}/mqtt`, "mqtt");
+  #socket = new WebSocket(new URL("mqtt", location.href).href.replace("http", "ws"), "mqtt");
   /** @type {Map<number, HTMLElement>} The outcomes that await an answer, by packet ID. CONNECT has 0. */
   #waiting = new Map();
   #lastID = 0;
@@ -132,14 +133,19 @@ class Connection {
     const stream = new PacketStream();
     this.#waiting.set(0, showRequest(`CONNECT ${id}`));
     this.#socket.binaryType = "arraybuffer";
-    this.#socket.onopen = () => this.#send(Type.CONNECT, 0, hello);
+    // A browser does not reveal why a WebSocket was refused.
+    let silence = "the WebSocket was refused. A proxy must pass on the Upgrade header, and the Host header with its port.";
+    this.#socket.onopen = () => {
+      silence = "no reason was given";
+      this.#send(Type.CONNECT, 0, hello);
+    };
     this.#socket.onmessage = (event) => {
       for (const packet of stream.push(new Uint8Array(event.data))) this.#handle(packet);
     };
     this.#socket.onclose = (event) => {
       clearInterval(this.#pingTimer);
       for (const cell of this.#waiting.values()) showOutcome(cell, "ill", "The connection ended without an answer");
-      if (!this.#explained) showOutcome(showRequest("Connection"), "ill", `Closed: ${event.reason || "no reason was given"}`);
+      if (!this.#explained) showOutcome(showRequest("Connection"), "ill", `Closed: ${event.reason || silence}`);
       closed();
     };
   }
