@@ -55,7 +55,7 @@ func TestClientFlow(t *testing.T) {
 	br.waitForText("The session was deleted.")
 
 	br.open("/activity?client=flapper")
-	br.waitForText("disconnected ×9")
+	br.waitForText("Disconnected ×9")
 	br.open("/delayed")
 	br.click("Cancel…")
 	br.click("Cancel message")

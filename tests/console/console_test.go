@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
@@ -35,7 +34,10 @@ import (
 )
 
 // timeout limits the browser session of each test.
-const timeout = 4 * time.Minute
+const timeout = 8 * time.Minute
+
+// The widths of the windows.
+const desktop, phone = 1366, 390
 
 // evil is an HTML injection that tests use as a client ID, topic and payload.
 const evil = `<img src=x onerror=document.title='owned'>`
@@ -43,13 +45,14 @@ const evil = `<img src=x onerror=document.title='owned'>`
 // browser is a Chromium instance that is pointed at the console of a broker.
 type browser struct {
 	t          *testing.T
-	url        string
+	url        string // of the start page, without the last slash
+	console    string // the host and port of the console itself
 	mqtt       string
 	ctx        context.Context
 	mu         sync.Mutex
 	violations []string // cross-origin requests, policy violations and script errors
 
-	menuEntries int // the number of pages that the user may open
+	sections int // the number of links in the header
 }
 
 func startBroker(t *testing.T, set map[string]string) *rocketmqtt.Broker {
@@ -78,14 +81,16 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 		all[k] = v
 	}
 	broker := startBroker(t, all)
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WindowSize(1280, 900))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
+		chromedp.WindowSize(desktop, 900),
+		chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"))
 	allocated, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(cancel)
 	ctx, cancel := chromedp.NewContext(allocated)
 	t.Cleanup(cancel)
 	ctx, cancel = context.WithTimeout(ctx, timeout)
 	t.Cleanup(cancel)
-	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx, menuEntries: 15}
+	br := &browser{t: t, url: "http://127.0.0.1:" + port, console: "127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx, sections: 5}
 	br.do() // launches the browser
 	testutil.Must(t, chromedp.Listen(ctx, br.listen))
 	for _, f := range []func() error{
@@ -98,11 +103,18 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 	return br
 }
 
+// home returns the field url to another goroutine.
+func (br *browser) home() string {
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	return br.url
+}
+
 func (br *browser) listen(event any) {
 	violation := ""
 	switch e := event.(type) {
 	case *network.EventRequestWillBeSent:
-		if !strings.HasPrefix(e.Request.URL, br.url) {
+		if !strings.HasPrefix(e.Request.URL, br.home()+"/") {
 			violation = "a request to " + e.Request.URL
 		}
 	case *runtime.EventExceptionThrown:
@@ -196,7 +208,7 @@ func TestFlow(t *testing.T) {
 	br := startBrowser(t, nil)
 	pump := br.client("pump-7", "fleet/7/#")
 	br.open("/")
-	br.waitForText("This node is healthy")
+	br.waitForText("The broker is healthy")
 	// the page handles this key, so no character is typed
 	_, err := chromedp.Call(br.ctx, input.DispatchKeyEvent,
 		input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"})
@@ -225,7 +237,7 @@ func TestFlow(t *testing.T) {
 	if end := mqtttest.Await[mqtt.Disconnect](pump); end.Code != mqtt.AdministrativeAction {
 		t.Errorf("DISCONNECT reason code %v", end.Code)
 	}
-	br.waitForText("disconnected by an operator")
+	br.waitForText("Disconnected by an operator")
 	br.checkNoViolations()
 }
 
@@ -237,78 +249,6 @@ func (br *browser) checkNoViolations() {
 	for _, c := range br.violations {
 		br.t.Error(c)
 	}
-}
-
-// Every page HTML-escapes client-supplied names, fits its window, links to all other pages, and
-// loads nothing from other origins. The test covers a desktop and a phone, in light and dark.
-func TestPages(t *testing.T) {
-	br := startBrowser(t, map[string]string{
-		"delayedPublish": "true", "bridge.cloud.address": porttest.Addr(t), "bridge.cloud.topics": "site/# out 1",
-	})
-	br.populate()
-	hostile := url.QueryEscape(evil)
-	for _, page := range [][2]string{
-		{"clients", "/clients?sort=lag"},
-		{"clients-filtered", "/clients?address=" + hostile},
-		{"client-hostile", "/client?id=" + hostile},
-		{"client-behind", "/client?id=archive-1"},
-		{"client-offline", "/client?id=pump-3"},
-		{"delete", "/client/delete?id=" + hostile},
-		{"ban", "/bans/add?client=" + hostile},
-		{"users", "/users?search=" + hostile},
-		{"bans", "/bans"},
-		{"bridges", "/bridges"},
-		{"delayed", "/delayed"},
-		{"topics", "/topics"},
-		{"activity", "/activity"},
-		{"storage", "/storage"},
-		{"settings", "/settings"},
-		{"why", "/why?client=archive-1&topic=fleet/1/set"},
-		{"follow", "/follow"},
-		{"try", "/try"},
-		{"missing", "/nowhere"},
-		{"overview", "/"},
-	} {
-		br.open(page[1])
-		if page[0] == "overview" {
-			br.checkCharts()
-		}
-		br.checkLayouts(page[0])
-	}
-	br.checkNoViolations()
-}
-
-// checkLayouts checks the current page in each layout, and takes its screenshots.
-func (br *browser) checkLayouts(name string) {
-	br.t.Helper()
-	for device, width := range map[string]int64{"desktop": 1280, "phone": 390} {
-		br.do(chromedp.EmulateViewport(width, 800))
-		for _, scheme := range []string{"light", "dark"} {
-			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
-			})
-			testutil.Must(br.t, err)
-			br.checkWidth(name + " on a " + device)
-			br.screenshot(name + "-" + device + "-" + scheme)
-		}
-		br.waitUntil(`[...document.querySelectorAll("header nav a")].filter((a) => a.checkVisibility()).length === ` + fmt.Sprint(br.menuEntries))
-	}
-	if get(br, chromedp.Evaluate[bool](`!!document.querySelector('img[src="x"]') || document.title === "owned"`)) {
-		br.t.Errorf("%s: a client's text was interpreted as HTML", name)
-	}
-}
-
-// checkCharts waits for the charts of the overview, and reads a value by pointing at it.
-func (br *browser) checkCharts() {
-	br.t.Helper()
-	br.do(chromedp.EmulateViewport(1280, 2000), chromedp.WaitVisible(chromedp.CSS("#chart-memory canvas")))
-	br.waitUntil(`["lag", "cpu", "memory", "syncSeconds"].every((name) => document.querySelector("#chart-" + name + " .u-axis"))`)
-	br.waitUntil(`(() => {
-		const chart = document.querySelector("#chart-memory"), area = chart.querySelector(".u-over"), box = area.getBoundingClientRect();
-		const data = JSON.parse(chart.dataset.chart), time = new Date((data.times[0] + data.zoneOffset) * 1000).toISOString().slice(11, 19);
-		area.dispatchEvent(new MouseEvent("mousemove", {clientX: box.left + 1, clientY: box.top + 20, movementX: 1}));
-		return chart.innerText.includes(time + " " + data.zone) && chart.innerText.includes(data.series[0].values[0] + " MB");
-	})()`)
 }
 
 // populate gives the broker clients, messages and events for the pages to show.
@@ -342,10 +282,16 @@ func (br *browser) populate() {
 		c.Publish("$delayed/3600/"+evil, payload, 1)
 	}
 	for _, key := range []string{"client:" + url.QueryEscape(evil+"2"), "address:192.0.2.0/24"} {
-		resp, err := http.PostForm(br.url+"/bans/add", url.Values{"key": {key}, "seconds": {"3600"}, "reason": {evil}})
-		testutil.Must(br.t, err)
-		testutil.Must(br.t, resp.Body.Close())
+		br.post("/bans/add", url.Values{"key": {key}, "seconds": {"3600"}, "reason": {evil}})
 	}
+}
+
+// post submits a form without the browser.
+func (br *browser) post(path string, form url.Values) {
+	br.t.Helper()
+	resp, err := http.PostForm(br.url+path, form)
+	testutil.Must(br.t, err)
+	testutil.Must(br.t, resp.Body.Close())
 }
 
 // A user can log in and log out.
@@ -353,13 +299,14 @@ func TestLogin(t *testing.T) {
 	br := startBrowser(t, map[string]string{"consolePassword": "correct horse", "consoleAddress": "127.0.0.1"})
 	br.open("/clients")
 	br.waitForText("Log in")
-	br.screenshot("login")
+	br.sections = 0
+	br.checkLayouts("login")
 	br.enter("name", "admin")
 	br.enter("password", "wrong\r")
 	br.waitForText("Wrong user name or password")
 	br.enter("password", "correct horse\r")
 	br.waitForText("No clients are connected")
-	br.waitUntil(`(document.querySelector(".who button").click(), true)`)
+	br.waitUntil(`(document.querySelector(".account button").click(), true)`)
 	br.waitForText("Log in")
 	br.checkNoViolations()
 }

@@ -17,11 +17,15 @@ func TestNodesFlow(t *testing.T) {
 	fake := testkit.StartFakeCluster(t, 1, "fleet", "MQTT_DEFAULT", "MQTT_SYS_RETAINED", "MQTT_SYS_TOPIC", "MQTT_SYS_USERS")
 	nameServer, name := fake.NameServer.Addr(), evil+strings.Repeat("x", 60)
 	br := startBrowser(t, map[string]string{"NAMESRV_ADDR": nameServer, "localAddress": "mqtt-0", "nodeTimeout": "1m"})
-	br.menuEntries++
 	br.mqtt = startBroker(t, map[string]string{"NAMESRV_ADDR": nameServer, "localAddress": name, "nodeTimeout": "2m"}).Addr()
 	pump := br.client("pump-7", "fleet/7/#")
+	third := startBroker(t, map[string]string{"NAMESRV_ADDR": nameServer, "localAddress": "mqtt-2", "nodeTimeout": "1m"})
+	mqtttest.Connect(t, third.Addr(), mqtttest.Hello("meter")).Publish("fleet/8/level", "1", 1)
 
 	br.open("/")
+	br.waitForText("3 nodes")
+	br.waitUntil(`document.querySelector(".numbers dd").innerText === "2"`)
+	br.checkLayouts("overview")
 	br.click("Settings differ between the nodes")
 	br.waitForText("nodeTimeout")
 	br.checkLayouts("nodes")
@@ -42,7 +46,6 @@ func TestNodesFlow(t *testing.T) {
 	}
 
 	br.open("/activity")
-	br.waitForText("disconnected by an operator")
-	br.checkLayouts("activity")
-	br.checkNoViolations()
+	br.waitForText("Disconnected by an operator")
+	br.checkPages(mainPages())
 }

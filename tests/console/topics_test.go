@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -77,6 +76,8 @@ func TestTopicFlow(t *testing.T) {
 	c := br.populateTopics()
 	br.open("/topics")
 	br.click("Topics below home")
+	br.waitUntil(`!document.querySelector(".tree").innerText.includes("kitchen")`)
+	br.click("Topics below home")
 	br.click("Topics below home/kitchen")
 	br.waitUntil(`document.querySelector(".tree").innerText.includes("light")`)
 	c.Publish("home/kitchen/light", "dimmed", 0)
@@ -85,6 +86,10 @@ func TestTopicFlow(t *testing.T) {
 	br.click("climate")
 	br.waitForText(`"percent": 87`)
 	br.waitForText("firmware = 2.4.1")
+	// The tree is beside the value and the plot, and has not changed.
+	br.waitUntil(`((tree, plot) => tree.right < plot.left && plot.bottom <= innerHeight)(
+		document.querySelector(".tree").getBoundingClientRect(), document.querySelector("figure").getBoundingClientRect())`)
+	br.waitForText("dimmed")
 	br.click("humidity")
 	br.waitUntil(`document.querySelector(".u-legend")?.innerText.includes("humidity")`)
 	c.Publish(climate, `{"celsius":30,"humidity":77}`, 0)
@@ -123,36 +128,15 @@ func TestClearBranch(t *testing.T) {
 
 // The topic pages escape hostile names and payloads, and fit their window in every layout.
 func TestTopicPages(t *testing.T) {
-	for _, layout := range []struct {
-		name, scheme string
-		width        int64
-	}{{"desktop", "light", 1280}, {"desktop", "dark", 1280}, {"phone", "light", 390}, {"phone", "dark", 390}} {
-		t.Run(layout.name+"-"+layout.scheme, func(t *testing.T) {
-			br := startBrowser(t, nil)
-			br.populateTopics()
-			br.do(chromedp.EmulateViewport(layout.width, 800))
-			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: layout.scheme}},
-			})
-			testutil.Must(t, err)
-			for name, path := range map[string]string{
-				"tree":    "/topics?open=home/&open=home/kitchen/&open=home/hall/&open=odd/&open=odd//",
-				"topic":   "/topics?filter=" + climate,
-				"hostile": "/topics?filter=" + url.QueryEscape("odd/"+evil),
-				"long":    "/topics?filter=odd/" + strings.Repeat("long", 200),
-				"binary":  "/topics?filter=home/hall/camera",
-				"watch":   "/topics?filter=%23",
-				"clear":   "/retained/clear?filter=fleet/%23",
-			} {
-				br.open(path)
-				br.waitUntil(`!document.querySelector("time-chart:not(:has(canvas))")`)
-				br.checkWidth(name)
-				br.screenshot(name)
-				if get(br, chromedp.Evaluate[bool](`!!document.querySelector('img[src="x"], main script') || document.title === "owned"`)) {
-					t.Errorf("%s: a client's text was interpreted as HTML", name)
-				}
-			}
-			br.checkNoViolations()
-		})
-	}
+	br := startBrowser(t, nil)
+	br.populateTopics()
+	br.checkPages(map[string]string{
+		"tree":    "/topics?open=home/&open=home/kitchen/&open=home/hall/&open=odd/&open=odd//",
+		"topic":   "/topics?filter=" + climate,
+		"hostile": "/topics?filter=" + url.QueryEscape("odd/"+evil),
+		"long":    "/topics?filter=odd/" + strings.Repeat("long", 200),
+		"binary":  "/topics?filter=home/hall/camera",
+		"watch":   "/topics?filter=%23",
+		"clear":   "/retained/clear?filter=fleet/%23",
+	})
 }

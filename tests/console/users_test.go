@@ -39,7 +39,7 @@ func TestProvisioning(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, os.WriteFile(accounts, []byte("factory:"+hash+":provisioner\n"), 0o600))
 	br := startBrowser(t, map[string]string{"login": "users", "consoleUsers": accounts, "consoleAddress": "127.0.0.1"})
-	br.menuEntries = 1
+	br.sections = 1
 	br.open("/")
 	br.enter("name", "factory")
 	br.enter("password", "pw\r")

@@ -39,13 +39,13 @@ func TestWaitingWork(t *testing.T) {
 	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("bridges")
 	br.open("/clients")
-	br.waitUntil(`document.querySelectorAll('td a[href="/bridges"] .state:not(.online)').length === 2`)
+	br.waitForText("4 clients.") // neither the bridge nor the webhook
 	br.checkLayouts("clients")
 	br.do(chromedp.EmulateViewport(768, 800))
 	br.checkWidth("clients on a tablet")
 
 	br.open("/")
-	br.waitForText("docs/guides/webhooks.md")
+	br.waitForText("Webhook app is down")
 	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("problems")
 	br.waitUntil(`(document.querySelector('.problem a[href^="/docs/guides/webhooks.md"]').click(), true)`)
