@@ -253,7 +253,7 @@ func (c *refusedClient) describeAs(clients int) string {
 }
 
 func (c *refusedClient) asSubject() health.Subject {
-	s := health.Subject{Kind: health.ClientSubject, Name: c.client, User: c.user, Topic: c.subject, Cause: refusalCause(c.code.String())}
+	s := health.Subject{Kind: health.ClientSubject, Name: c.client, User: c.user, Topic: c.subject, Cause: refusalCauses[c.code]}
 	switch {
 	case c.client != "":
 		return s
@@ -264,13 +264,5 @@ func (c *refusedClient) asSubject() health.Subject {
 	return health.Subject{}
 }
 
-// refusalCause returns Subject.Cause for the name of a reason code.
-func refusalCause(code string) string {
-	switch code {
-	case mqtt.BadUserNameOrPassword.String():
-		return health.WrongCredentials
-	case mqtt.Banned.String():
-		return health.Banned
-	}
-	return ""
-}
+// refusalCauses has the values of Subject.Cause.
+var refusalCauses = map[mqtt.ReasonCode]string{mqtt.BadUserNameOrPassword: health.WrongCredentials, mqtt.Banned: health.Banned}

@@ -68,7 +68,13 @@ func (rs *refusals) list(now time.Time) (all []Refusal) {
 
 // Subject returns the client of a refusal or a disconnect, as a problem would name it.
 func (e *Event) Subject() health.Subject {
-	return health.Subject{Kind: health.ClientSubject, Name: e.Client, User: e.User, Cause: refusalCause(e.Code)}
+	s := health.Subject{Kind: health.ClientSubject, Name: e.Client, User: e.User}
+	for code, cause := range refusalCauses {
+		if e.Code == code.String() { // an event of another node has only the text
+			s.Cause = cause
+		}
+	}
+	return s
 }
 
 // IsRefusedConnect reports whether the event is a failed attempt to connect.

@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -116,41 +118,63 @@ var opPresence = remote[presenceQuery, presences]{name: "users.presence", right:
 
 func (a *Admin) findPresences(_ context.Context, q presenceQuery) (presences, error) {
 	if len(q.Names) > 0 {
-		named := map[string]bool{}
-		for _, name := range q.Names {
-			named[name] = true
-		}
-		return a.collectPresences(func(user string) bool { return named[user] }), nil
+		return a.collectPresences(q.Names), nil
 	}
 
-	wanted := func(user string) bool { return user > q.After && strings.Contains(user, q.Search) }
-	all := a.collectPresences(wanted)
-	if q.State == UserBanned {
-		for b := range a.opts.Bans.All() {
-			if wanted(b.Value) {
-				all.add(b.Value, &Presence{})
-			}
-		}
-	}
-
-	first := presences{}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if len(first) >= min(q.Limit, MaxPageSize) {
-			break
-		}
-		all[name].Ban = a.banOfUser(name, all[name])
-		if all[name].matches(q.State) && a.isStoredUser(name) {
-			first[name] = all[name]
+	names := a.findCandidates(&q)
+	all, first := a.collectPresences(names), presences{}
+	for _, name := range names {
+		p := cmp.Or(all[name], new(Presence))
+		p.Ban = a.banOfUser(name, p)
+		if p.matches(q.State) && len(first) < min(q.Limit, MaxPageSize) {
+			first[name] = p
 		}
 	}
 	return first, nil
 }
 
+// findCandidates returns the sorted names of the stored users that may be in the state of q. Their
+// number does not grow with the connections, because it would cost too much to inspect them all.
+func (a *Admin) findCandidates(q *presenceQuery) (names []string) {
+	add := func(name string) {
+		if name > q.After && strings.Contains(name, q.Search) {
+			names = append(names, name)
+		}
+	}
+	limit := math.MaxInt
+	if q.State == UserOnline {
+		limit = q.Limit // each candidate matches
+		for _, c := range a.opts.Sessions.Clients() {
+			add(c.Principal())
+		}
+	} else {
+		a.opts.History.events.visitAttempts(func(e *Event) { add(e.User) })
+	}
+	if q.State == UserBanned {
+		for b := range a.opts.Bans.All() {
+			add(b.Value)
+		}
+	}
+
+	slices.Sort(names)
+	var stored []string
+	for _, name := range slices.Compact(names) {
+		if len(stored) < limit && a.isStoredUser(name) {
+			stored = append(stored, name)
+		}
+	}
+	return stored
+}
+
 // collectPresences makes one pass over this node's connections, and one over its events.
-func (a *Admin) collectPresences(wanted func(user string) bool) presences {
-	all := presences{}
+func (a *Admin) collectPresences(names []string) presences {
+	all, wanted := presences{}, make(map[string]bool, len(names))
+	for _, name := range names {
+		wanted[name] = true
+	}
+
 	for _, c := range a.opts.Sessions.Clients() {
-		if !wanted(c.Principal()) {
+		if !wanted[c.Principal()] {
 			continue
 		}
 		if s, ok := c.State(); ok {
@@ -158,22 +182,31 @@ func (a *Admin) collectPresences(wanted func(user string) bool) presences {
 		}
 	}
 
-	ev := a.opts.History.events
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	for e := range ev.newestFirstLocked() {
-		if (!e.IsDisconnect() && !e.IsRefusedConnect()) || !wanted(e.User) {
-			continue
+	banned := mqtt.Banned.String()
+	a.opts.History.events.visitAttempts(func(e *Event) {
+		if !wanted[e.User] {
+			return
 		}
-		isBan := (e.hasCode && e.code == mqtt.Banned) || e.Code == mqtt.Banned.String()
+		isBan := (e.hasCode && e.code == mqtt.Banned) || e.Code == banned
 		seen := Sighting{Time: e.last, Client: e.Client, Address: e.peer.Addr(), Reason: e.Reason, Banned: isBan}
 		if e.IsDisconnect() {
 			all.add(e.User, &Presence{Ended: seen})
 		} else {
 			all.add(e.User, &Presence{Refused: seen})
 		}
-	}
+	})
 	return all
+}
+
+// visitAttempts calls visit for each disconnect and refused connect, with the lock held.
+func (ev *events) visitAttempts(visit func(*Event)) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	for e := range ev.newestFirstLocked() {
+		if e.IsDisconnect() || e.IsRefusedConnect() {
+			visit(e)
+		}
+	}
 }
 
 // banOfUser returns the ban that keeps out a user's device, or nil. Anyone can claim a user name in
