@@ -157,7 +157,7 @@ func TestExpiredCertificateIsNamedOnOtherNodes(t *testing.T) {
 
 		a.expect(16*time.Second, "<b>:running")
 		a.get("/nodes", "Problems of &lt;b&gt;", "CertificateExpired", "loopback only")
-		a.get("/", "This node is healthy", "2 nodes, 1 with problems")
+		a.get("/", "The cluster needs attention", "2 nodes, 1 with problems", ">healthy<", `data-problem="CertificateExpired"`, "On &lt;b&gt;")
 		node.ExpectProblemSeries(t, a.Node())
 	})
 }

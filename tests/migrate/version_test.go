@@ -46,7 +46,7 @@ func TestOneVersionEverywhere(t *testing.T) {
 		{"the log", n.Log(), "msg=starting version=" + want + "\n"},
 		{"$SYS", string(c.Receive().Payload) + "\n", "rocketmqtt version " + want + "\n"},
 		{"the API", "<" + overview.Version + ">", "<" + want + ">"},
-		{"the console", get(t, "http://"+n.api+"/"), ">" + want + ", started"},
+		{"the console", get(t, "http://"+n.api+"/"), ">Version " + want + ", running"},
 		{"the metrics", get(t, "http://"+n.Exporter+"/metrics"), `,version="` + want + `"} 1`},
 		{"the backup", strings.ReplaceAll(string(readFile(t, backup)), " ", ""), `"version":"` + want + `"`},
 		{"the man page", strings.ReplaceAll(output("man"), `\-`, "-"), `"rocketmqtt ` + want + `"`},

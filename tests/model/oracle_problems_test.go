@@ -61,7 +61,7 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 			local.unordered.overlaps(now) && local.unordered.overlaps(span{0, d.to - rolloutStep})
 	case "BridgeRemoved":
 		return slices.ContainsFunc(o.consumers, func(c *consumer) bool {
-			return strings.Contains(p.Text, c.label()) && c.removals.overlaps(now)
+			return strings.Contains(p.Text, c.subject()) && c.removals.overlaps(now)
 		})
 	case "BridgeBlocked":
 		return o.impaired(local, d.span)

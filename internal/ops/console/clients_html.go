@@ -68,7 +68,8 @@ func (p *clientsPage) results() node {
 		list = empty("No more clients.")
 	case !p.IsFiltered():
 		return group(coverageNotice(p.Coverage),
-			el("p.card.empty", "No clients are connected, and there are no stored sessions. ", el("a", href("/connect"), "Connect a device")))
+			el("p.card.empty", "No clients are connected, and there are no stored sessions. ",
+				el("a", href("/connect"), "Connect a device")))
 	}
 	return group(
 		coverageNotice(p.Coverage),

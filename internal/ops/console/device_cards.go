@@ -11,9 +11,6 @@ func card(title string, body, actions node) node {
 	return el("section.card", el("h2", title), body, el("div.actions", actions))
 }
 
-// property returns an entry of a dl.properties.
-func property(name string, value ...any) node { return group(el("dt", name), el("dd", value...)) }
-
 func (p *devicePage) userCard(isOperator bool) node {
 	a := &p.Account
 	if a.Name == "" {

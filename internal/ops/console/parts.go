@@ -42,6 +42,9 @@ func sentences(all []string) node { return each(all, func(s *string) node { retu
 // fact returns an entry of a description list.
 func fact(name string, value ...any) node { return el("div", el("dt", name), el("dd", value...)) }
 
+// property is like fact, for a list that has the names beside the values.
+func property(name string, value ...any) node { return group(el("dt", name), el("dd", value...)) }
+
 // figure returns an entry of a list of large numbers.
 func figure(name string, value any, detail ...any) node {
 	return alarmingFigure(false, name, value, detail...)

@@ -98,21 +98,21 @@ func properties(m *admin.Seen) node {
 	if m.Properties == nil && m.Expires == nil {
 		return nil
 	}
-	entry := func(name, selector string, value ...any) node { return group(el("dt", name), el(selector, value...)) }
+	name := attr("class", "name")
 	var expires node
 	if m.Expires != nil {
-		expires = entry("Expires", "dd", moment(*m.Expires))
+		expires = property("Expires", moment(*m.Expires))
 	}
 	p := cmp.Or(m.Properties, &admin.MessageProperties{})
 	return el("section", el("h2", "MQTT 5 properties"), el("div#properties.card", scrollable("Properties"), el("dl.properties", expires,
-		when(p.Omitted, entry("Properties", "dd", "too large to show")),
-		when(p.ContentType != "", entry("Content type", "dd.name", p.ContentType)),
-		when(p.PayloadFormat != "", entry("Payload format", "dd", either(p.PayloadFormat == "utf8", "UTF-8", "bytes"))),
-		when(p.ResponseTopic != "", entry("Response topic", "dd", topicLink(p.ResponseTopic))),
+		when(p.Omitted, property("Properties", "too large to show")),
+		when(p.ContentType != "", property("Content type", name, p.ContentType)),
+		when(p.PayloadFormat != "", property("Payload format", either(p.PayloadFormat == "utf8", "UTF-8", "bytes"))),
+		when(p.ResponseTopic != "", property("Response topic", topicLink(p.ResponseTopic))),
 		when(p.CorrelationEncoding != "",
-			entry("Correlation data", "dd.name", when(p.CorrelationEncoding == "hex", tag("hex"), " "), p.CorrelationData)),
+			property("Correlation data", name, when(p.CorrelationEncoding == "hex", tag("hex"), " "), p.CorrelationData)),
 		each(p.User, func(u *admin.UserProperty) node {
-			return entry("User property", "dd.name", el("b", u.Name), " = ", u.Value)
+			return property("User property", name, el("b", u.Name), " = ", u.Value)
 		}))))
 }
 

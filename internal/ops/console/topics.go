@@ -15,6 +15,7 @@ type topicsPage struct {
 	Busiest  []*admin.TopicInfo
 	ByBytes  bool
 	Coverage admin.Coverage
+	Nodes    *admin.NodeCoverage
 }
 
 // topics serves the pages under /topics, which the parameter filter selects.
@@ -47,7 +48,7 @@ func (c *Console) topics(r *http.Request) (_ page, err error) {
 		shown = append(shown, p.Tree.Rows[i].Topic)
 	}
 	api.GuardContent(r.Context(), c.throttledLog, either(search != "", "search for "+search, p.Tree.Branch+"#"), api.LastMessages(shown)...)
-	p.Coverage = c.Admin.TopicCoverage()
+	p.Coverage, p.Nodes = c.Admin.TopicCoverage(), c.Admin.Cluster().LocalCoverage()
 	return p, nil
 }
 

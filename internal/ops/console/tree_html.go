@@ -27,7 +27,8 @@ func (p *topicsPage) render(isOperator bool) content {
 					el("button.quiet", "Search"), when(isLive, pauseButton())),
 				when(t.Branch != "", breadcrumbs(t.Branch)),
 				el("div#live-tree", when(isLive, live()),
-					each(p.Coverage.Notes, func(note *string) node { return el("p.banner.look", *note) }), t.render(p.Coverage.Enabled))),
+					each(p.Coverage.Notes, func(note *string) node { return el("p.banner.look", *note) }), t.render(p.Coverage.Enabled),
+					coverageNotice(p.Nodes))),
 			el("div.detail", detail),
 		),
 	}

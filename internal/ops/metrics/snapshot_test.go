@@ -18,7 +18,7 @@ import (
 // field of Sources.
 var notMetrics = []string{
 	".Clients.Persistent", ".Store.Failed", ".Bridges.Since", ".Bridges.Rate", ".Bridges.SetAside", ".Bridges.Webhook",
-	".Sessions.Commands",
+	".Sessions.Commands", ".Clients.Consumers",
 	".RocketMQ.Sessions.Skips", // included in SnapshotsLoaded
 	".Store.NearlyFull",        // exported as the problem DiskNearlyFull
 	".TopicTree.Since", ".TopicTree.MaxBytes", ".TopicTree.TooLong", ".TopicTree.RetainedOmitted", ".TopicTree.RateSeconds",
