@@ -33,7 +33,7 @@ func (a *Admin) bridgeConditions() func(client string) string {
 	}
 }
 
-// IsConsumer reports whether a session is that of a bridge, a webhook or a subscription of the
+// IsConsumer reports whether a session belongs to a bridge, a webhook or a subscription of the
 // embedding program. On a node without bridges, a client may have such an ID, but not such a user.
 func IsConsumer(client, user string) bool {
 	return user == store.ConsumerPrincipal && store.KindOf(client).IsConsumer()

@@ -38,7 +38,7 @@ type Overview struct {
 	load Load
 }
 
-// Total returns the load of the whole cluster, or that of a standalone broker.
+// Total returns the load of the whole cluster, or of the standalone broker.
 func (o *Overview) Total() Load {
 	if o.Cluster != nil {
 		return o.Cluster.Load

@@ -166,7 +166,7 @@ func (a *Admin) findCandidates(q *presenceQuery) (names []string) {
 	return stored
 }
 
-// collectPresences makes one pass over this node's connections, and one over its events.
+// collectPresences scans this node's connections and events once each.
 func (a *Admin) collectPresences(names []string) presences {
 	all, wanted := presences{}, make(map[string]bool, len(names))
 	for _, name := range names {

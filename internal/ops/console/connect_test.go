@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// issueAsInit returns a chain like that of rocketmqtt init, and the CA in PEM format.
+// issueAsInit returns a chain like the one rocketmqtt init issues, and the CA in PEM format.
 func issueAsInit(t *testing.T, dir string) (*certs.Chain, string) {
 	t.Helper()
 	ca, err := certs.NewCA("mqtt.example.com", time.Now())

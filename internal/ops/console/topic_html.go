@@ -162,7 +162,7 @@ func (p *topicPage) retained(isOperator bool) node {
 	return when(len(p.Retained.Messages) > 0, heading, p.messageTable(p.Retained.Messages, isOperator))
 }
 
-// messageTable is narrower than that of a filter. A message's time links to its other details.
+// messageTable is narrower than a filter's table. A message's time links to its other details.
 func (p *topicPage) messageTable(messages []admin.Seen, isOperator bool) node {
 	columns := group(el("th.when", "Time"), headings("Payload"), el("th.from", "Publisher"), el("th.n.tiny", "QoS"))
 	return table("table.rows", columns, each(messages, func(m *admin.Seen) node {
