@@ -82,7 +82,7 @@ func (api *API) request(ctx context.Context, in *request[CommandBody]) (*admin.R
 	}
 	if !StillValid(ctx) {
 		return nil, &Fault{
-			Title: errLoginRevoked.Error(), Status: http.StatusForbidden, Hint: "the user's password or role changed during the request",
+			Title: ErrLoginRevoked.Error(), Status: http.StatusForbidden, Hint: "the user's password or role changed during the request",
 			Outcome: admin.Outcome{MayHaveArrived: new(true)},
 		}
 	}

@@ -26,7 +26,8 @@ const (
 	problemTrailer = "Rocketmqtt-Problem"
 )
 
-var errLoginRevoked = errors.New("the user's login is no longer valid")
+// ErrLoginRevoked ends a request that was still running when its login became invalid.
+var ErrLoginRevoked = errors.New("the user's login is no longer valid")
 
 // streamRoute registers f as the handler of an operation whose bodies may have any size. I holds
 // the query parameters, and must not have a Body field. f reads the request body from s and writes
@@ -78,7 +79,7 @@ func AllowUpload(w http.ResponseWriter, r *http.Request) {
 // they mean that the connection is closed, which the read or write then reports.
 func (s *stream) Read(p []byte) (int, error) {
 	if !StillValid(s.r.Context()) {
-		return 0, errLoginRevoked
+		return 0, ErrLoginRevoked
 	}
 	_ = s.control.SetReadDeadline(time.Now().Add(stallTimeout))
 	n, err := s.r.Body.Read(p)
@@ -91,7 +92,7 @@ func (s *stream) Read(p []byte) (int, error) {
 // Write implements io.Writer.
 func (s *stream) Write(p []byte) (written int, err error) {
 	if !StillValid(s.r.Context()) {
-		return 0, errLoginRevoked
+		return 0, ErrLoginRevoked
 	}
 	if !s.began {
 		s.began = true

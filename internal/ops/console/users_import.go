@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"io"
 	"net/http"
 
@@ -60,7 +59,7 @@ func (c *Console) importUpload(r *http.Request) (*transfer.UsersReport, error) {
 
 	return c.Admin.ImportUsers(r.Context(), file, func(transfer.UsersReport) error {
 		if !api.StillValid(r.Context()) {
-			return errors.New("the user's login is no longer valid")
+			return api.ErrLoginRevoked
 		}
 		return nil
 	})
