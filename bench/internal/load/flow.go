@@ -69,8 +69,6 @@ func open(s Spec) (*flow, error) {
 		f.close()
 		return nil, err
 	}
-	f.started = f.now()
-	f.progress = f.started
 	return f, nil
 }
 
@@ -102,6 +100,10 @@ func (f *flow) connect() error {
 		streams += len(pub.Topics)
 	}
 	f.fan = uint64(wanted / max(streams, 1))
+
+	// The schedule starts before the timer, so that a message is always due when the timer fires.
+	f.started = f.now()
+	f.progress = f.started
 	if f.spec.Rate > 0 {
 		return f.every(time.Duration(float64(time.Second) / f.spec.Rate))
 	}
