@@ -20,42 +20,11 @@ type capacity struct {
 	growths  []growth
 	steps    map[string][]step // by growth name
 	failures map[string]string // why the larger sizes are missing, by growth name
+	finished bool
+
+	disk        disk    // as measured, without its size
+	storedBytes float64 // disk space per message
 }
-
-// The scenarios that provide the broker's base memory and the cost of a message and a CONNECT.
-const (
-	baseStart   = "start"
-	baseQoS0    = "qos0-4to4"
-	baseQoS1    = "qos1-4to4"
-	baseConnect = "storm"
-)
-
-func baseScenarios() []string { return []string{baseStart, baseQoS0, baseQoS1, baseConnect} }
-
-// host is an example machine for which the page estimates the capacity.
-type host struct {
-	name   string
-	memory float64 // bytes
-	cores  float64 // CPU capacity, in cores of the machine that ran the benchmark
-}
-
-const gib = 1 << 30
-
-// piCoreSpeed is the speed of a Raspberry Pi 4 core relative to a server core. It is an assumption,
-// not a measurement.
-const piCoreSpeed = 0.25
-
-func hosts() []host {
-	return []host{
-		{"Raspberry Pi 4, 2 GiB, 4 cores", 2 * gib, 4 * piCoreSpeed},
-		{"4 GiB, 2 cores", 4 * gib, 2},
-		{"64 GiB, 16 cores", 64 * gib, 16},
-	}
-}
-
-// brokerShare is the fraction of the memory and CPU that the broker may use. The rest is left for
-// the operating system and for load peaks.
-const brokerShare = 0.5
 
 // notableIncrease is the factor by which the cost of a delivery must rise for the page to point it
 // out.
@@ -111,62 +80,20 @@ Measured on %s with %s, %d cores (%s), %s and rocketmqtt %s. The load average wa
 and %s after it. The clients and the broker share the cores. The broker runs standalone, except in
 the section on [nodes](#nodes).
 
-- *memory* is the growth in the broker's resident memory.
+- *memory* is the growth in the broker's anonymous memory, once it has settled.
 - *CPU* is the broker's CPU time per delivery. The load is 2,000 QoS 1 messages per second, unless
   the section says otherwise.
-- *startup* is the time that the broker takes to start with the data on disk.
-`, m.began.Format("2006-01-02"), m.kernel, runtime.NumCPU(), m.cpu, runtime.Version(), m.versions[peer.Ours], m.loadBefore, m.loadAfter)
+- *startup* is the time that the broker takes to start with the data on disk, measured once.
+- *stolen* is the share of the machine's CPU time that the hypervisor withheld. A measurement that
+  loses more than a tenth is repeated.
+`, m.began.Format("2006-01-02"), m.kernel, runtime.NumCPU(), m.cpu, runtime.Version(), m.versions[peer.Ours], m.loadBefore, loadAverage())
+	writeIncompleteNote(&b, c.finished)
 	for _, g := range c.growths {
 		c.writeSection(&b, g)
 	}
 	c.writeCacheMemory(&b)
 	c.writeEstimates(&b)
 	return prose.Wrap(b.String())
-}
-
-// writeEstimates writes the capacity of the example machines, extrapolated from the measurements.
-func (c *capacity) writeEstimates(b *strings.Builder) {
-	fmt.Fprintf(b, `
-## Estimates
-
-**These figures are extrapolated, not measured.** The memory limits use the bytes per item at the
-largest size measured above. The rates use the CPU time per operation in the %s, %s and %s benchmark
-scenarios, which ran on the same machine. The estimates assume that:
-
-- The broker uses half of the memory and half of the cores.
-- Each row is the only load on the broker.
-- Memory per item stays constant beyond the measured sizes.
-- Throughput is proportional to the number of cores. Only a %d-core machine was measured.
-- A Raspberry Pi 4 core has %.0f%% of the speed of a measured core.
-
-`, "`"+baseQoS0+"`", "`"+baseQoS1+"`", "`"+baseConnect+"`", runtime.NumCPU(), 100*piCoreSpeed)
-	b.WriteString("| estimated capacity |")
-	for _, h := range hosts() {
-		fmt.Fprintf(b, " %s |", h.name)
-	}
-	b.WriteString("\n| --- |" + strings.Repeat(" --- |", len(hosts())) + "\n")
-	line := func(what string, of func(h host) float64) {
-		fmt.Fprintf(b, "| %s |", what)
-		for _, h := range hosts() {
-			fmt.Fprintf(b, " %s |", number(roundDown(of(h))))
-		}
-		b.WriteString("\n")
-	}
-	for _, g := range c.growths {
-		if each := c.bytesEach(g); each > 0 && g.custom == nil && g.deliver == nil && !g.persistent {
-			line(g.items, func(h host) float64 { return (brokerShare*h.memory - float64(c.base[baseStart].memory)) / each })
-		}
-	}
-	for _, s := range []struct{ what, base string }{
-		{"QoS 0 deliveries per second", baseQoS0},
-		{"QoS 1 deliveries per second", baseQoS1},
-		{"persistent-session CONNECTs per second", baseConnect},
-	} {
-		line(s.what, func(h host) float64 { return brokerShare * h.cores * 1e6 / c.base[s.base].perMsg })
-	}
-	b.WriteString(
-		"\nThe estimates exclude the kernel's memory for sockets. To reach these numbers, `maxConn`, " +
-			"`maxPublishRate` and the other [limits](../docs/reference/configuration.md) must be set high enough.\n")
 }
 
 // writeCacheMemory lists the memory use for items that are stored on disk. That memory belongs to
@@ -183,25 +110,6 @@ func (c *capacity) writeCacheMemory(b *strings.Builder) {
 	}
 }
 
-// bytesEach returns the memory per item at the largest step, or 0 if it is too small to measure.
-func (c *capacity) bytesEach(g growth) float64 {
-	all := c.steps[g.name]
-	if len(all) == 0 {
-		return 0
-	}
-	last := all[len(all)-1]
-	return max(float64(last.memory)/float64(last.n), 0)
-}
-
-// roundDown rounds v down to two significant digits.
-func roundDown(v float64) float64 {
-	step := 1.0
-	for v/step >= 100 {
-		step *= 10
-	}
-	return float64(int64(v/step)) * step
-}
-
 func (c *capacity) writeSection(b *strings.Builder, g growth) {
 	steps := c.steps[g.name]
 	if len(steps) == 0 {
@@ -212,7 +120,7 @@ func (c *capacity) writeSection(b *strings.Builder, g growth) {
 	if c.hasCurve(g) {
 		fmt.Fprintf(b, "![CPU time per delivery](capacity/%s.svg)\n\n", g.name)
 	}
-	fmt.Fprintf(b, "| %s | memory MiB | bytes each | CPU µs | startup ms |\n| --- | --- | --- | --- | --- |\n", g.items)
+	writeHeader(b, g.items, "memory MiB", "bytes each", "CPU µs", "startup ms", "stolen")
 	for _, s := range steps {
 		memory, each, start := "-", "-", "-"
 		// Memory is shown only without a custom deliver function, because such a function creates
@@ -223,10 +131,19 @@ func (c *capacity) writeSection(b *strings.Builder, g growth) {
 		if s.startup > 0 {
 			start = number(float64(s.startup) / float64(time.Millisecond))
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", count(s.n), memory, each, number(s.deliveries.perMsg), start)
+		writeRow(b, count(s.n), memory, each, number(s.deliveries.perMsg), start, percent(s.deliveries.stolen))
+	}
+	for _, s := range steps {
+		writeDisturbance(b, "size "+count(s.n), s.deliveries)
 	}
 	if end := c.failures[g.name]; end != "" {
 		fmt.Fprintf(b, "\n%s\n", end)
+	}
+}
+
+func writeDisturbance(b *strings.Builder, name string, o *outcome) {
+	if note := describeDisturbance(name, o); note != "" {
+		fmt.Fprintf(b, "\n%s\n", note)
 	}
 }
 

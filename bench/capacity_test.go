@@ -34,7 +34,7 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
-// An estimate is the broker's share of the memory or CPU, divided by the cost of one item. Items
+// An estimate is the broker's share of a resource, divided by the cost of one item. Items
 // that are stored on disk get no estimate; the page lists their cache memory instead.
 func TestEstimates(t *testing.T) {
 	c := &capacity{
@@ -43,16 +43,22 @@ func TestEstimates(t *testing.T) {
 		},
 		steps: map[string][]step{"connections": {{n: 1000, memory: 1000 * 4096}}, "retained": {{n: 1000, memory: 50 << 20}}},
 		base: map[string]*outcome{
-			baseStart: {memory: 24 << 20}, baseQoS0: {perMsg: 1}, baseQoS1: {perMsg: 2.5}, baseConnect: {perMsg: 100},
+			baseStart: {memory: 24 << 20}, baseQoS0: {perMsg: 1}, baseQoS1: {perMsg: 2.5, written: 400}, baseConnect: {perMsg: 100},
+			baseDevices: {perMsg: 50, written: 400}, basePuback: {value: 1100},
 		},
+		disk: disk{syncLatency: time.Millisecond, writeRate: 800e6}, storedBytes: 200,
 	}
 	var b strings.Builder
 	c.writeCacheMemory(&b)
 	c.writeEstimates(&b)
 	for _, row := range []string{
-		"| idle connections | 250,000 | 510,000 | 8,300,000 |\n| QoS 0 deliveries per second | 500,000 | 1,000,000 | 8,000,000 |",
-		"| QoS 1 deliveries per second | 200,000 | 400,000 | 3,200,000 |",
-		"| persistent-session CONNECTs per second | 5,000 | 10,000 | 80,000 |",
+		"| idle connections | 250,000 | 510,000 | 8,300,000 |\n| QoS 1",
+		"one device with one message at a time | 96 | 900 | 900 |",
+		"devices with one message at a time | 10,000 (CPU) | 20,000 (CPU) | 160,000 (CPU) |",
+		"pipelined clients | 12,000 (write rate) | 400,000 (CPU) | 510,000 (sync latency) |",
+		"pipelined clients | 500,000 (CPU) | 1,000,000 (CPU) | 8,000,000 (CPU) |",
+		"CONNECTs per second | 5,000 (CPU) | 10,000 (CPU) | 80,000 (CPU) |",
+		"3 days | 300 | 960 | 19,000 |",
 		"- 1,000 retained messages: 50.0 MiB",
 	} {
 		if !strings.Contains(b.String(), row) {

@@ -35,10 +35,10 @@ func groups() []group {
 			[]string{"qos1-1to1", "qos1-4to4", "fanin-qos1", "qos2-1to1", "qos2-4to4", "offline"},
 		},
 		{
-			"tail.svg", "99th percentile delivery latency (lower is better)", micros.name, quantile(latencyOf, 0.99),
+			"tail.svg", "99th percentile delivery latency (lower is better)", "p99 µs", quantile(latencyOf, 0.99),
 			[]string{"rate-qos0", "rate-qos1"},
 		},
-		{"cost.svg", "CPU time per message at a fixed rate (lower is better)", micros.name, perMsg, []string{"rate-qos0", "rate-qos1"}},
+		{"cost.svg", "CPU time per message at a fixed rate (lower is better)", "µs", perMsg, []string{"rate-qos0", "rate-qos1"}},
 		{"connects.svg", "Connect and subscribe rates (higher is better)", "per second", value, []string{"storm", "subscribe"}},
 		{"memory.svg", "Memory per connection and per retained message (lower is better)", kib.name, value, []string{"idle", "kept"}},
 	}

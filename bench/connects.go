@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -20,6 +21,9 @@ const (
 	setupConcurrency  = 64    // concurrent CONNECTs while creating sessions
 	// Waiting clients give up if no CONNACK arrives for this long.
 	connectTimeout = 20 * time.Second
+	// A standalone broker that is silent for this long has dropped the remaining connections
+	// repeatedly. Waiting longer would only measure the exponential backoff of TCP.
+	stormTimeout = 5 * time.Second
 )
 
 var (
@@ -36,17 +40,20 @@ const connackTimes = "The *ack* latency runs from the first TCP packet to CONNAC
 func connectScenarios() []scenario {
 	return []scenario{
 		{
-			name: "connect", title: "Sequential CONNECTs, new persistent sessions", unit: micros, durable: true, latency: true,
+			name: "connect", title: "Sequential CONNECTs, new persistent sessions", unit: costUnit("CONNACK p50 µs"),
+			latency: true, ackOnly: true,
 			about: connectAbout, run: func(b *bench, p *peer.Process) (*outcome, error) {
 				return b.sequentialConnects(b.meter(p), p, false)
 			},
 		},
 		{
-			name: "storm", title: "5,000 concurrent CONNECTs, persistent sessions", unit: connectsPerSecond, durable: true, latency: true,
+			name: "storm", title: "5,000 concurrent CONNECTs, persistent sessions", unit: connectsPerSecond,
+			latency: true, ackOnly: true,
 			about: stormAbout +
-				" If a broker's listen backlog is full (mosquitto's holds 100 connections), the client's kernel retries after one second.",
+				" If a broker's listen backlog is full (mosquitto's holds 100 connections), the client's kernel retries after one second." +
+				fmt.Sprintf(" The remaining clients give up once no CONNACK has arrived for %s.", stormTimeout),
 			run: func(b *bench, p *peer.Process) (*outcome, error) {
-				return b.storm(b.meter(p), load.Connects{Addr: p.Addr, Clients: b.stormIDs()})
+				return b.storm(b.meter(p), load.Connects{Addr: p.Addr, Clients: b.stormIDs(), Timeout: stormTimeout})
 			},
 		},
 	}
@@ -93,7 +100,7 @@ func (b *bench) sequentialConnects(m *meter, p *peer.Process, resumed bool) (*ou
 
 // storm connects all clients at once.
 func (b *bench) storm(m *meter, s load.Connects) (*outcome, error) {
-	s.MaxPending, s.Timeout = len(s.Clients), connectTimeout
+	s.MaxPending, s.Timeout = len(s.Clients), cmp.Or(s.Timeout, connectTimeout)
 	return b.connect(m, s, (*load.Connected).Close)
 }
 

@@ -34,7 +34,7 @@ func deviceScenarios() []scenario {
 		backendScenario("backend-128", "128 bytes", payload),
 	}
 	for i := range all {
-		all[i].unit, all[i].durable, all[i].latency = perSecond, true, true
+		all[i].unit, all[i].latency = perSecond, true
 	}
 	return all
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -15,10 +14,7 @@ const (
 	footprintRetained = 100_000 // retained messages in the memory scenario
 )
 
-var (
-	filtersPerSecond = unit{name: "filters/s"}
-	mib              = unit{name: "MiB", lowerIsBetter: true}
-)
+var filtersPerSecond = unit{name: "filters/s"}
 
 // footprintScenarios returns the scenarios that measure the resource usage of a lightly loaded
 // broker.
@@ -28,10 +24,6 @@ func footprintScenarios() []scenario {
 			name: "idle", title: "Memory per idle connection", unit: kib, run: idleRun,
 			about: fmt.Sprintf("Anonymous memory per connection, measured with %d idle connections that have one subscription each.",
 				idleConns),
-		},
-		{
-			name: "start", title: "Memory after startup", unit: mib, run: startRun,
-			about: "Resident memory of the broker before any client connects.",
 		},
 		{
 			name: "kept", title: "Memory per retained message", unit: kib, run: retainedMemoryRun,
@@ -47,66 +39,19 @@ func footprintScenarios() []scenario {
 	}
 }
 
-// memoryGrowth runs f, and returns the broker's resident memory afterward along with the increase
-// of its anonymous memory.
-func (b *bench) memoryGrowth(p *peer.Process, f func() error) (now, by int64, err error) {
-	_, err = b.settledMemory(p)
-	before, beforeErr := peer.AnonymousMemory(p.PID())
-	if err := errors.Join(err, beforeErr, f()); err != nil {
-		return 0, 0, err
-	}
-	now, err = b.settledMemory(p)
-	after, afterErr := peer.AnonymousMemory(p.PID())
-	return now, after - before, errors.Join(err, afterErr)
-}
-
-// settledMemory returns the broker's resident memory once it is stable, so that memory needed only
-// to set up connections is not counted. It waits at most 5 s, or a tenth of that in a quick run.
-func (b *bench) settledMemory(p *peer.Process) (rss int64, err error) {
-	step := 500 * time.Millisecond
-	if b.quick {
-		step /= 10
-	}
-	var last int64
-	for range 10 {
-		time.Sleep(step)
-		rss, _, err = peer.Memory(p.PID())
-		if err != nil {
-			return 0, err
-		}
-		if rss <= last && last-rss < rss/200 {
-			break
-		}
-		last = rss
-	}
-	return rss, nil
-}
-
 func idleRun(b *bench, p *peer.Process) (*outcome, error) {
 	n := b.size(idleConns)
 	var conns []*load.Conn
 	defer func() { closeAll(conns) }()
-	now, by, err := b.memoryGrowth(p, func() (err error) {
+	return b.memoryPerItem(p, n, func() (err error) {
 		conns, err = load.Idle(p.Addr, n)
 		return err
 	})
-	return memoryPerItem(n, now, by), err
-}
-
-// memoryPerItem returns the outcome for n items that grew the memory by the given number of bytes.
-func memoryPerItem(n int, now, by int64) *outcome {
-	return &outcome{value: float64(by) / 1024 / float64(n), memory: now}
-}
-
-func startRun(b *bench, p *peer.Process) (*outcome, error) {
-	now, err := b.settledMemory(p)
-	return &outcome{value: float64(now) / (1 << 20), memory: now}, err
 }
 
 func retainedMemoryRun(b *bench, p *peer.Process) (*outcome, error) {
 	n := b.size(footprintRetained)
-	now, by, err := b.memoryGrowth(p, func() error { return b.retain(p, n) })
-	return memoryPerItem(n, now, by), err
+	return b.memoryPerItem(p, n, func() error { return b.retain(p, n) })
 }
 
 func subscribeRun(b *bench, p *peer.Process) (*outcome, error) {

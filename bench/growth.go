@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -37,10 +36,12 @@ type growth struct {
 // step is the measured cost of n items.
 type step struct {
 	n          int
-	memory     int64         // growth in resident memory, in bytes
+	memory     int64         // growth in anonymous memory, in bytes
 	startup    time.Duration // startup time with the items on disk; 0 if they are not persistent
 	deliveries *outcome      // deliveries measured while the items exist
 }
+
+func (s *step) metered() *outcome { return s.deliveries }
 
 // filtersPerClient is the number of filters per client. It must not exceed the broker's limit.
 const filtersPerClient = 10_000
@@ -77,7 +78,7 @@ func growths() []growth {
 			name: "nodes", items: "nodes", steps: []int{1, 3, 10}, custom: growNodes,
 			about: "The nodes share one RocketMQ, which runs on the same machine. " +
 				"Each node has one subscriber, which receives its share of the messages of one first-level topic. " +
-				"Every node reads all of those messages. Memory and CPU are totals over all nodes.",
+				"Every node reads all of those messages. Memory under load and CPU are totals over all nodes.",
 		},
 	}
 }
@@ -119,21 +120,28 @@ func addFilters(_ *bench, p *peer.Process, n int) (func(), error) {
 	return end, nil
 }
 
-// addSessions creates n offline sessions. Many clients subscribe concurrently, so that the broker
-// syncs their changes together.
 func addSessions(_ *bench, p *peer.Process, n int) (func(), error) {
+	return nil, createSessions(p, n, func(i int) (string, string) {
+		id := fmt.Sprintf("away-%d", i)
+		return id, id + "/command"
+	})
+}
+
+// createSessions creates n offline sessions. Many clients subscribe concurrently, so that the
+// broker syncs their changes together.
+func createSessions(p *peer.Process, n int, session func(i int) (id, filter string)) error {
 	var all sync.WaitGroup
 	failed := make([]error, setupConcurrency)
 	for g := range failed {
 		all.Go(func() {
 			for i := g; i < n && failed[g] == nil; i += len(failed) {
-				id := fmt.Sprintf("away-%d", i)
-				failed[g] = subscribeAndLeave(p, id, id+"/command")
+				id, filter := session(i)
+				failed[g] = subscribeAndLeave(p, id, filter)
 			}
 		})
 	}
 	all.Wait()
-	return nil, errors.Join(failed...)
+	return errors.Join(failed...)
 }
 
 func addMessages(b *bench, p *peer.Process, n int) (func(), error) {
@@ -171,7 +179,7 @@ func growNodes(b *bench, n int) (*step, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &step{n: n, memory: o.memory, deliveries: o}, nil
+	return &step{n: n, memory: o.anonymous, deliveries: o}, nil
 }
 
 // grow runs every growth experiment and writes the capacity page.
@@ -180,20 +188,13 @@ func (b *bench) grow(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "building")
-	if err := build(o, b.programs, kinds); err != nil {
-		return err
-	}
-	m, err := inspectMachine(b.base)
+	m, err := b.prepare(o, kinds)
 	if err != nil {
 		return err
 	}
-	c := &capacity{machine: m, steps: map[string][]step{}, failures: map[string]string{}, base: map[string]*outcome{}}
-	for _, name := range baseScenarios() {
-		c.base[name], err = b.try(matching(name)[0], kinds[0])
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
+	c := &capacity{machine: m, steps: map[string][]step{}, failures: map[string]string{}}
+	if err := b.measureBase(c, kinds[0]); err != nil {
+		return err
 	}
 	for _, g := range growths() {
 		if !strings.Contains(g.name, o.filter) {
@@ -202,20 +203,25 @@ func (b *bench) grow(ctx context.Context, o options) error {
 		c.growths = append(c.growths, g)
 		for _, n := range b.steps(g) {
 			if err := ctx.Err(); err != nil {
-				return err
+				return errors.Join(err, c.write(o.out))
 			}
-			s, err := retryLonger(b, func() (*step, error) { return b.growTo(g, kinds[0], n) })
+			s, err := repeatDisturbed(b, func() (*step, error) { return b.growTo(g, kinds[0], n) })
 			if err != nil { // keep the results of the smaller steps
 				c.failures[g.name] = fmt.Sprintf("The measurement failed at size %s: %s", count(n), firstLine(err))
-				fmt.Fprintf(os.Stderr, "%s %s: %v\n", count(n), g.items, err)
+				b.progressf("%s %s: %v", count(n), g.items, err)
 				break
 			}
-			fmt.Fprintf(os.Stderr, "%s %s: memory grew by %s MiB, %.1f µs of CPU time per delivery\n",
+			b.progressf("%s %s: memory grew by %s MiB, %.1f µs of CPU time per delivery",
 				count(n), g.items, number(float64(s.memory)/(1<<20)), s.deliveries.perMsg)
 			c.steps[g.name] = append(c.steps[g.name], *s)
+			if o.out != "-" { // a crash must not lose the steps so far
+				if err := c.write(o.out); err != nil {
+					return err
+				}
+			}
 		}
 	}
-	m.versions, m.loadAfter = versions(o.module, kinds), loadAverage()
+	c.finished = true
 	return c.write(o.out)
 }
 
@@ -236,7 +242,7 @@ func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, p.Stop()) }()
+	defer func() { err = errors.Join(err, p.Discard()) }()
 	s = &step{n: n}
 	var end func()
 	defer func() {
@@ -244,7 +250,7 @@ func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
 			end()
 		}
 	}()
-	_, s.memory, err = b.memoryGrowth(p, func() (err error) { end, err = g.add(b, p, n); return err })
+	s.memory, err = b.memoryGrowth(p, func() (err error) { end, err = g.add(b, p, n); return err })
 	if err != nil {
 		return nil, err
 	}

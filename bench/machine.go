@@ -27,6 +27,7 @@ type machine struct {
 
 func inspectMachine(dir string) (*machine, error) {
 	m := &machine{cpu: peer.CPUModel(), loadBefore: loadAverage(), began: time.Now()}
+	m.loadAfter = m.loadBefore
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return nil, fmt.Errorf("get kernel version: %w", err)
@@ -77,7 +78,7 @@ func (b *bench) measureDisk(t *table, s scenario) {
 		return
 	}
 	t.diskRates = append(t.diskRates, rate)
-	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s MB/s\n", len(t.diskRates), s.name, "disk", number(rate/1e6))
+	b.progressf("%d %-14s %-16s %s MB/s", len(t.diskRates), s.name, "disk", number(rate/1e6))
 }
 
 // syncedWriteRate appends to a file and syncs after each write. It returns bytes per second.

@@ -1,8 +1,8 @@
 // Command bench compares rocketmqtt with mosquitto, FlashMQ, rumqttd, mochi-mqtt and NATS on the
 // local machine. It also compares rocketmqtt on RocketMQ with a bare RocketMQ client. It writes the
-// results to RESULTS.md.
+// results to RESULTS.md and results.csv.
 //
-//	go run .                           all scenarios, about 55 minutes
+//	go run .                           all scenarios, about 40 minutes
 //	go run . -quick                    a rough 4-minute run, to standard output
 //	go run . -run rocketmq             scenarios whose name contains "rocketmq"
 //	go run . -grow                     capacity measurements, to CAPACITY.md
@@ -36,23 +36,25 @@ import (
 )
 
 type options struct {
-	quick   bool
-	rounds  int
-	measure time.Duration
-	budget  time.Duration
-	filter  string
-	brokers string
-	out     string
-	dir     string
-	module  string
-	binary  string
-	grow    bool
+	quick    bool
+	rounds   int
+	attempts int
+	measure  time.Duration
+	budget   time.Duration
+	filter   string
+	brokers  string
+	out      string
+	dir      string
+	module   string
+	binary   string
+	grow     bool
 }
 
 func main() {
 	var o options
 	flag.BoolVar(&o.quick, "quick", false, "run one short round and print the results to standard output")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds")
+	flag.IntVar(&o.attempts, "attempts", 3, "maximum attempts at a measurement that loses over a tenth of the CPU time to the hypervisor")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "measurement time per scenario and broker")
 	flag.DurationVar(&o.budget, "budget", time.Hour,
 		"start no scenario after this time; the RocketMQ part has its own budget of the same length")
@@ -99,44 +101,37 @@ func compare(o options) error {
 	defer func() { _ = os.RemoveAll(base) }()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	b := &bench{quick: o.quick, measure: o.measure, programs: base, base: base}
+	b := &bench{quick: o.quick, measure: o.measure, programs: base, base: base, attempts: o.attempts, began: time.Now()}
 	if o.grow {
 		return b.grow(ctx, o)
 	}
-	var r results
+	r := &results{options: o}
 	if all := matching(o.filter); len(all) > 0 {
-		r.brokers, r.charts, err = b.compareBrokers(ctx, all, o)
-		if err != nil {
+		if err := b.compareBrokers(ctx, r, all); err != nil {
 			return err
 		}
 	}
-	if all := selectComparisons(o); len(all) > 0 {
-		r.onRocketMQ, err = b.compareOnRocketMQ(ctx, all, o)
+	if all := selectComparisons(o); len(all) > 0 && ctx.Err() == nil {
+		err = b.compareOnRocketMQ(ctx, r, all)
 	}
-	return errors.Join(err, r.write(o.out)) // a failure of RocketMQ must not discard the first part
+	return errors.Join(err, r.write()) // a failure of RocketMQ must not discard the results
 }
 
-// compareBrokers measures standalone rocketmqtt and the other brokers, and returns the report and
-// its charts.
-func (b *bench) compareBrokers(ctx context.Context, all []scenario, o options) (string, map[string][]byte, error) {
-	kinds, err := selectKinds(o.brokers)
-	if err != nil {
-		return "", nil, err
-	}
-	fmt.Fprintln(os.Stderr, "building")
+// prepare builds the brokers, and describes them and the machine.
+func (b *bench) prepare(o options, kinds []peer.Kind) (*machine, error) {
+	b.progressf("building")
 	if err := build(o, b.programs, kinds); err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	m, err := inspectMachine(b.base)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	t := newTable(kinds)
-	t.finished = b.rounds(ctx, t, all, o)
-	m.versions = versions(o.module, kinds)
-	m.loadAfter = loadAverage()
-	charts, err := t.charts()
-	return report(t, m, o), charts, err
+	m.versions = map[string]string{}
+	for _, k := range kinds {
+		m.versions[k.Program] = peer.Version(o.module, b.programs, k.Program)
+	}
+	return m, nil
 }
 
 func selectKinds(list string) ([]peer.Kind, error) {
@@ -181,82 +176,16 @@ func build(o options, dir string, kinds []peer.Kind) error {
 		if err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}
+	}
+	// Both parts must measure the same build, even if the checkout changes during the run.
+	if _, err := os.Lstat(filepath.Join(dir, peer.Ours)); err == nil {
 		programs = slices.DeleteFunc(programs, func(p string) bool { return p == peer.Ours })
 	}
 	return peer.Build(o.module, dir, slices.Compact(programs)...)
-}
-
-func versions(module string, kinds []peer.Kind) map[string]string {
-	v := map[string]string{}
-	for _, k := range kinds {
-		if v[k.Program] == "" {
-			v[k.Program] = peer.Version(module, k.Program)
-		}
-	}
-	return v
 }
 
 func matching(filter string) []scenario {
 	return slices.DeleteFunc(scenarios(), func(s scenario) bool {
 		return !slices.ContainsFunc(strings.Split(filter, ","), func(part string) bool { return strings.Contains(s.name, part) })
 	})
-}
-
-// rounds runs all rounds and reports whether it finished. It stops early if the time budget runs
-// out or the user interrupts it.
-func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options) bool {
-	end := time.Now().Add(o.budget)
-	for round := range o.rounds {
-		for _, s := range all {
-			t.scenario(s)
-			if s.stores > 0 {
-				b.measureDisk(t, s)
-			}
-			for i := range t.kinds {
-				k := t.kinds[(i+round)%len(t.kinds)]
-				if !s.runsOn(k) {
-					continue
-				}
-				if ctx.Err() != nil || time.Now().After(end) {
-					return false
-				}
-				runAndRecord(t, s, k, round, func() (*outcome, error) { return b.try(s, k) })
-			}
-		}
-	}
-	return true
-}
-
-// runAndRecord runs one scenario against one broker and adds the outcome to the table. A failure
-// becomes a note in the report and does not stop the benchmark.
-func runAndRecord(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, error)) {
-	out, err := run()
-	if err != nil {
-		t.note(s, fmt.Sprintf("%s, round %d: %s", k.Name, round+1, firstLine(err)))
-		fmt.Fprintf(os.Stderr, "%d %-12s %-16s failed: %v\n", round+1, s.name, k.Name, err)
-		return
-	}
-	t.add(s, k, out)
-	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, latency %s µs, generator %.0f %%, others %.0f %%%s\n",
-		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, latencyCell([]*outcome{out}, false),
-		100*out.generator, 100*out.others, faultText(out.faults))
-}
-
-func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {
-	if s.tls {
-		k = k.WithTLS()
-	}
-	return retryLonger(b, func() (_ *outcome, err error) {
-		p, err := peer.Start(k, b.programs, b.base)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { err = errors.Join(err, p.Stop()) }()
-		return s.run(b, p)
-	})
-}
-
-func firstLine(err error) string {
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return line
 }

@@ -4,11 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/load"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
@@ -30,7 +32,7 @@ func TestCompare(t *testing.T) {
 	}
 	text := string(b)
 	row := regexp.MustCompile(
-		`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| 1\.00 \| [\d.,-]+ \| [\d.,]+ \| [\d% -]+ \| [\d% -]+ \| none \|$`)
+		`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| - \| [\d.,-]+ \| none \|$`)
 	if n := len(row.FindAllString(text, -1)); n != 3 {
 		t.Errorf("got %d rocketmqtt rows, want one per QoS:\n%s", n, text)
 	}
@@ -59,17 +61,19 @@ func TestScenarios(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &bench{quick: true, measure: 100 * time.Millisecond, programs: base, base: base}
+	try := b.newRound(kinds)
 	for _, s := range scenarios() {
-		o, err := b.try(s, kinds[0])
+		o, err := try(s, kinds[0])
 		if err != nil {
 			t.Errorf("%s: %v", s.name, err)
 			continue
 		}
 		f := o.faults
-		if !s.durable && s.name != "offline" {
+		if strings.Contains(s.title+s.about, "QoS 0") {
 			f.Lost = 0 // QoS 0 messages may be lost
 		}
-		if !f.None() || o.value <= 0 || o.memory <= 0 {
+		// An idle broker may sleep through the whole window.
+		if !f.None() || (o.value <= 0 && s.name != "light-rest") || o.memory <= 0 {
 			t.Errorf("%s: %v, %d bytes,%s", s.name, o.value, o.memory, faultText(o.faults))
 		}
 	}
@@ -80,7 +84,7 @@ func TestBrokersAreNamed(t *testing.T) {
 		t.Errorf("unknown broker: got %v, want an error that lists the valid names", err)
 	}
 	for _, s := range scenarios() {
-		if len(matching(s.name)) == 0 || s.title == "" || s.about == "" || s.run == nil {
+		if len(matching(s.name)) == 0 || s.title == "" || s.about == "" || (s.run == nil) == (s.atRest == nil) {
 			t.Errorf("%+v", s)
 		}
 	}
@@ -99,25 +103,6 @@ func TestNumber(t *testing.T) {
 	f(987.6, "988")
 	f(1234.5, "1,234")
 	f(1234567, "1,234,567")
-}
-
-func TestRatio(t *testing.T) {
-	f := func(u unit, theirs, ours float64, want string) {
-		t.Helper()
-		if got := u.ratio(theirs, ours); got != want {
-			t.Errorf("%v to %v: %s, want %s", theirs, ours, got, want)
-		}
-	}
-	f(perSecond, 2, 1, "**2.00**")
-	f(perSecond, 1.01, 1, "1.01")
-	f(perSecond, 1, 2, "0.50")
-	f(micros, 1, 2, "**0.50**")
-	f(micros, 2, 1, "2.00")
-	f(micros, 0, 1, "-")
-	f(micros, 1, 0, "-")
-	if !perSecond.better(2, 1) || perSecond.better(1, 1) || !micros.better(1, 2) || micros.better(2, 1) || micros.better(1, 1) {
-		t.Error("better ranks two results in the wrong order")
-	}
 }
 
 func TestFaultText(t *testing.T) {
@@ -153,7 +138,30 @@ func TestTable(t *testing.T) {
 }
 
 func TestEmptyResultsAreNotWritten(t *testing.T) {
-	if err := (results{}).write(filepath.Join(t.TempDir(), "RESULTS.md")); err == nil {
+	if err := (&results{options: options{out: "-"}}).write(); err == nil {
 		t.Error("writing empty results succeeded, want an error")
+	}
+}
+
+func TestVariantsNameScenarios(t *testing.T) {
+	for _, k := range peer.Kinds() {
+		for _, name := range k.Only {
+			if !slices.ContainsFunc(scenarios(), func(s scenario) bool { return s.name == name && s.atRest == nil }) {
+				t.Errorf("%s cannot run in %s", k.Name, name)
+			}
+		}
+	}
+}
+
+func TestBinaryReportsItsOwnVersion(t *testing.T) {
+	binary, dir := filepath.Join(t.TempDir(), "old"), t.TempDir()
+	if err := os.WriteFile(binary, []byte("#!/bin/sh\necho rocketmqtt 1.2.3+abcd go1 linux/amd64\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := build(options{binary: binary}, dir, []peer.Kind{peer.Node()}); err != nil {
+		t.Fatal(err)
+	}
+	if got := peer.Version(".", dir, peer.Ours); got != "1.2.3+abcd" {
+		t.Error(got)
 	}
 }

@@ -5,28 +5,67 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
 )
 
-// results holds the two parts of RESULTS.md. A part is empty if none of its scenarios ran.
+// results holds the parts of RESULTS.md that have begun: standalone, on RocketMQ, or both.
 type results struct {
-	brokers, onRocketMQ string
-	charts              map[string][]byte // charts of the standalone part, by file name
+	options options
+	parts   []*table
 }
 
-// write writes the results to the named file, or to standard output if name is "-". It replaces the
-// whole file, so that all of its figures come from one run of one build.
-func (r results) write(name string) error {
-	if r.brokers == "" && r.onRocketMQ == "" {
+// checkpoint saves the results so far, so that a crash does not lose them.
+func (r *results) checkpoint() {
+	r.parts[len(r.parts)-1].machine.loadAfter = loadAverage()
+	if r.options.out == "-" {
+		return
+	}
+	if err := r.write(); err != nil {
+		fmt.Fprintln(os.Stderr, "failed to save the results so far:", err)
+	}
+	runtime.GC() // or the garbage from the charts could be collected during a measurement
+}
+
+// write writes the report, its raw figures and its charts, or prints the report if the output is
+// "-". It replaces whole files, so that all of their figures come from one run of one build.
+func (r *results) write() error {
+	if !slices.ContainsFunc(r.parts, func(t *table) bool { return len(t.scenarios) > 0 }) {
 		return errors.New("nothing was measured: no scenario matches -run, or all matching scenarios were skipped")
 	}
+	name := r.options.out
 	if name == "-" {
-		_, err := fmt.Print(r)
+		_, err := fmt.Print(r.markdown())
 		return err
 	}
-	if err := writeCharts(filepath.Join(filepath.Dir(name), chartsDir), r.charts); err != nil {
+	charts, err := r.parts[0].charts()
+	return errors.Join(err, r.writeCSV(), os.WriteFile(name, []byte(r.markdown()), 0o644),
+		writeCharts(filepath.Join(filepath.Dir(name), chartsDir), charts))
+}
+
+func (r *results) markdown() string {
+	var pages []string
+	for _, t := range r.parts {
+		if t.onRocketMQ {
+			pages = append(pages, rocketmqReport(t, r.options))
+		} else {
+			pages = append(pages, report(t, r.options))
+		}
+	}
+	return strings.Join(pages, "\n")
+}
+
+func (r *results) writeCSV() error {
+	name := csvName(r.options.out)
+	if name == "" {
+		return nil
+	}
+	data, err := encodeCSV(r.parts)
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(name, []byte(r.String()), 0o644)
+	return os.WriteFile(name, data, 0o644)
 }
 
 // writeCharts writes SVG files to dir, creating it if necessary.
@@ -43,12 +82,4 @@ func writeCharts(dir string, charts map[string][]byte) error {
 		}
 	}
 	return nil
-}
-
-// String joins the two parts.
-func (r results) String() string {
-	if r.brokers != "" && r.onRocketMQ != "" {
-		return r.brokers + "\n" + r.onRocketMQ
-	}
-	return r.brokers + r.onRocketMQ
 }

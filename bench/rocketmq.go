@@ -64,35 +64,34 @@ func selectComparisons(o options) []comparison {
 	return all
 }
 
-// compareOnRocketMQ runs the comparisons and returns the report. It starts one RocketMQ per flush
+// compareOnRocketMQ runs the comparisons and adds a part to r. It starts one RocketMQ per flush
 // mode, one after the other.
-func (b *bench) compareOnRocketMQ(ctx context.Context, all []comparison, o options) (string, error) {
-	fmt.Fprintln(os.Stderr, "building and starting RocketMQ", rocketmq.Version)
-	if err := build(o, b.programs, []peer.Kind{peer.Node()}); err != nil {
-		return "", err
-	}
-	m, err := inspectMachine(b.base)
+func (b *bench) compareOnRocketMQ(ctx context.Context, r *results, all []comparison) error {
+	m, err := b.prepare(r.options, []peer.Kind{peer.Node()})
 	if err != nil {
-		return "", err
+		return err
 	}
 	t := newTable(sendersOf(all))
-	t.onRocketMQ, t.finished = true, true
-	end := time.Now().Add(o.budget)
+	t.onRocketMQ, t.machine = true, m
+	r.parts = append(r.parts, t)
+
+	ctx, cancel := context.WithTimeout(ctx, r.options.budget)
+	defer cancel()
 	for _, sync := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(all), func(c comparison) bool { return c.sync != sync })
-		if len(some) == 0 || !t.finished {
+		if len(some) == 0 || ctx.Err() != nil {
 			continue
 		}
+		b.progressf("starting and warming up RocketMQ %s", rocketmq.Version)
 		if err := b.withRocketMQ(sync, func(f *testbed) {
 			t.properties = rocketmq.PropertyBytes(f.published)
-			t.finished = f.rounds(ctx, t, some, o.rounds, end)
+			f.rounds(ctx, r, t, some)
 		}); err != nil {
-			return "", err
+			return err
 		}
 	}
-	m.versions = map[string]string{"rocketmqtt": peer.Version(o.module, "rocketmqtt")}
-	m.loadAfter = loadAverage()
-	return rocketmqReport(t, m, o), nil
+	t.finished = ctx.Err() == nil
+	return nil
 }
 
 // sendersOf returns the distinct senders of all comparisons, in row order.
@@ -118,7 +117,7 @@ func (b *bench) withRocketMQ(sync bool, f func(*testbed)) (err error) {
 	if err := fr.publishOnce(); err != nil {
 		return fmt.Errorf("sample the messages that a node stores: %w", err)
 	}
-	if err := fr.warm(); err != nil {
+	if err := fr.warm(sync); err != nil {
 		return fmt.Errorf("warm up RocketMQ: %w", err)
 	}
 	f(fr)
@@ -127,19 +126,22 @@ func (b *bench) withRocketMQ(sync bool, f func(*testbed)) (err error) {
 
 // warm makes the JVM compile the code paths that will be measured: single sends, batch sends,
 // pulls, and a node's traffic to the session log. A cold JVM makes the latter ten times slower.
-func (f *testbed) warm() error {
+func (f *testbed) warm(sync bool) error {
 	long := min(5*f.measure, 10*time.Second)
 	for _, size := range []int{1, batchSize} {
 		if _, err := f.cluster.Flood(rocketmq.Flood{MaxInFlight: 64, Batch: size, Messages: f.published, Measure: long}); err != nil {
 			return err
 		}
 	}
+	if sync { // only sends are measured with SYNC_FLUSH
+		return nil
+	}
 	if _, err := f.cluster.Tail(rocketmq.Tail{Rate: 10 * clusterRate, Payload: clusterPayload, Measure: long}); err != nil {
 		return err
 	}
-	defer func(original time.Duration) { f.measure = original }(f.measure)
-	f.measure = 2 * long
-	if _, err := f.try(sender{peer.Ours, fanInQoS2(true, 1024)}); !errors.Is(err, errNoProgress) {
+	warming := newTestbed(f.bench, f.cluster)
+	warming.measure, warming.attempts = 2*long, 1
+	if _, err := warming.try(sender{peer.Ours, fanInQoS2(true, 1024)}); !errors.Is(err, errNoProgress) {
 		return err
 	}
 	return nil
@@ -164,27 +166,28 @@ func (f *testbed) publishOnce() error {
 	return err
 }
 
-// rounds runs all rounds and reports whether it finished. It stops early if the time budget runs
-// out or the user interrupts it.
-func (f *testbed) rounds(ctx context.Context, t *table, all []comparison, rounds int, end time.Time) bool {
-	for round := range rounds {
+// rounds runs all rounds. It stops early if the time budget runs out or the user interrupts it.
+func (f *testbed) rounds(ctx context.Context, r *results, t *table, all []comparison) {
+	for round := range r.options.rounds {
 		for _, c := range all {
 			t.scenario(c.scenario)
 			for i := range c.senders {
 				s := c.senders[(i+round)%len(c.senders)]
-				if ctx.Err() != nil || time.Now().After(end) {
-					return false
+				if ctx.Err() != nil {
+					return
 				}
-				runAndRecord(t, c.scenario, peer.Kind{Name: s.name}, round, func() (*outcome, error) { return f.try(s) })
+				f.runAndRecord(t, c.scenario, peer.Kind{Name: s.name}, round, func() (*outcome, error) { return f.try(s) })
 			}
+			r.checkpoint()
 		}
 	}
-	return true
 }
 
 func (f *testbed) try(s sender) (*outcome, error) {
-	if err := f.cluster.Settle(); err != nil {
-		return nil, err
-	}
-	return retryLonger(f.bench, func() (*outcome, error) { return s.run(f) })
+	return repeatDisturbed(f.bench, func() (*outcome, error) {
+		if err := f.cluster.Settle(); err != nil {
+			return nil, err
+		}
+		return s.run(f)
+	})
 }

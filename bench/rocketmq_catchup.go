@@ -75,15 +75,17 @@ func (f *testbed) catchUp(p *peer.Process, ownTopics bool, together int) (*outco
 		pub.Topics = append(pub.Topics, fmt.Sprintf("%s/%d", level, n))
 	}
 	s := load.Spec{Addr: p.Addr, QoS: 1, Expect: deliveries, Together: together, Measure: time.Minute}
+	filters := make([]string, clients)
 	for i, id := range ids {
 		sub, filter := load.Subscriber{Session: id, Streams: topics}, level+"/#"
 		if ownTopics {
 			sub, filter = load.Subscriber{Session: id, First: i, Streams: 1}, pub.Topics[i]
 		}
 		s.Subscribers = append(s.Subscribers, sub)
-		if err := subscribeAndLeave(p, id, filter); err != nil {
-			return nil, fmt.Errorf("create sessions: %w", err)
-		}
+		filters[i] = filter
+	}
+	if err := createSessions(p, clients, func(i int) (string, string) { return ids[i], filters[i] }); err != nil {
+		return nil, fmt.Errorf("create sessions: %w", err)
 	}
 	if err := f.publish(p, load.Spec{QoS: 1, Publishers: []load.Publisher{pub}, Window: window, Total: total}); err != nil {
 		return nil, fmt.Errorf("publish while the clients are offline: %w", err)

@@ -23,11 +23,12 @@ func connectComparisons() []comparison {
 	return []comparison{
 		{
 			scenario: scenario{
-				name: "rocketmq-connect", title: "Sequential CONNECTs, persistent sessions", unit: micros, latency: true,
+				name: "rocketmq-connect", title: "Sequential CONNECTs, persistent sessions", unit: costUnit("round trip p50 µs"),
+				latency: true, ackOnly: true,
 				about: connectAbout + fmt.Sprintf(
 					" In the *resumed* row, up to %d offline clients resume their sessions on the same node. "+
 						"The bare client long-polls %d queues and sends each message once it has read the previous one back. "+
-						"Its *delivery* latency ends at that read, and its *ack* latency at the send response.",
+						"Its round trip ends at that read, and its *ack* latency at the send response.",
 					resumedClients, rocketmq.Queues),
 			},
 			senders: []sender{
@@ -36,7 +37,8 @@ func connectComparisons() []comparison {
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-storm", title: "5,000 concurrent CONNECTs", unit: connectsPerSecond, latency: true,
+				name: "rocketmq-storm", title: "5,000 concurrent CONNECTs", unit: connectsPerSecond,
+				latency: true, ackOnly: true,
 				about: stormAbout +
 					" Sessions are new and persistent, except in the *clean* rows. " +
 					"In the *taken over* rows, clients that are still connected to one node connect to another.",

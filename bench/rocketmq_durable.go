@@ -41,7 +41,8 @@ func durableComparisons() []comparison {
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-durable-retain", title: "Retained publishes, QoS 1", unit: messages, latency: true,
+				name: "rocketmq-durable-retain", title: "Retained publishes, QoS 1", unit: messages,
+				latency: true, ackOnly: true,
 				about: "The workload of QoS 1 publishes, with RETAIN. " +
 					"The node stores each message twice, and reads one copy back into its view." + aboutBare,
 			},

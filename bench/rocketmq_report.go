@@ -11,11 +11,11 @@ import (
 )
 
 // rocketmqReport returns the RocketMQ part of RESULTS.md.
-func rocketmqReport(t *table, m *machine, o options) string {
+func rocketmqReport(t *table, o options) string {
 	var b strings.Builder
 	b.WriteString("# On RocketMQ\n")
-	writeIncompleteNote(&b, t)
-	writeRocketMQSetup(&b, t, m, o)
+	writeIncompleteNote(&b, t.finished)
+	writeRocketMQSetup(&b, t, t.machine, o)
 	for _, s := range t.scenarios {
 		writeScenario(&b, t, s)
 	}
@@ -39,6 +39,6 @@ func writeRocketMQSetup(b *strings.Builder, t *table, m *machine, o options) {
 		o.rounds, o.measure, lowRateFactor*o.measure, warmup, clusterPayload, t.properties)
 	b.WriteString(
 		"The bare client is this repository's RocketMQ client package, without MQTT. " +
-			"It runs inside the load generator, so its CPU usage appears under *generator*.\n" +
-			"*CPU* and *memory* are totals over the nodes.\n")
+			"It runs inside the load generator, so its CPU time is not shown.\n" +
+			"*CPU* is the total over the nodes. A *ratio* above 1 means that the row *rocketmqtt* is better than the ratio's row.\n")
 }

@@ -34,7 +34,9 @@ func retainedComparisons() []comparison {
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-retain-rate", title: "10,000 retained publishes per second, QoS 1", unit: micros, latency: true,
+				name: "rocketmq-retain-rate", title: "10,000 retained publishes per second, QoS 1",
+				unit:    costUnit("PUBACK p50 µs"),
+				latency: true, ackOnly: true,
 				about: fmt.Sprintf(
 					"%d publishers with %d topics each publish on a fixed schedule, with no subscribers. "+
 						"The result is the median latency from the scheduled send time to PUBACK, which is sent "+

@@ -47,7 +47,7 @@ func comparisons() []comparison {
 		latencyAt("rocketmq-latency", clusterRate), latencyAt("rocketmq-rate", rate1),
 		{
 			scenario: scenario{
-				name: "rocketmq-qos1", title: "QoS 1 publishes", unit: messages, latency: true,
+				name: "rocketmq-qos1", title: "QoS 1 publishes", unit: messages, latency: true, ackOnly: true,
 				about: fmt.Sprintf(
 					"%d publishers each have their own topic and up to %d unacknowledged messages. There are no subscribers. "+
 						"The bare client resends one message per publisher exactly as a node "+
@@ -66,7 +66,7 @@ func comparisons() []comparison {
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-sync", title: "QoS 1 publishes, SYNC_FLUSH", unit: messages, latency: true,
+				name: "rocketmq-sync", title: "QoS 1 publishes, SYNC_FLUSH", unit: messages, latency: true, ackOnly: true,
 				about: "The same workload with flushDiskType=SYNC_FLUSH, so RocketMQ responds only once a message is on disk.",
 			},
 			sync:    true,
@@ -81,7 +81,7 @@ func latencyAt(name string, rate float64) comparison {
 	return comparison{
 		scenario: scenario{
 			name: name, title: fmt.Sprintf("Latency at %s messages/s, QoS 1, from one node to another", number(rate)),
-			unit: micros, latency: true,
+			unit: costUnit("delivery p50 µs"), latency: true,
 			about: fmt.Sprintf(
 				"4 publishers on one node send to 4 subscribers on another, over 16 topics, "+
 					"on a fixed schedule of %s messages/s in total. The bare client sends to %d queues "+

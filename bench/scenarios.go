@@ -9,31 +9,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// unit is the unit of a scenario's result.
-type unit struct {
-	name          string
-	lowerIsBetter bool
-}
-
-var (
-	perSecond = unit{name: "deliveries/s"}
-	micros    = unit{name: "µs", lowerIsBetter: true}
-	kib       = unit{name: "KiB", lowerIsBetter: true}
-)
-
 // scenario is one benchmark workload.
 type scenario struct {
 	name  string
 	title string
 	about string
 	unit  unit
+	extra []metric // further figures that get a ratio and a row in the overview
 
-	durable bool // the result depends on durability, so each broker's durability variants also run
-	latency bool // show the latency columns
+	latency bool // show the latency column
+	ackOnly bool // that column shows acknowledgments instead of deliveries
 	tls     bool
 	shared  bool // it needs shared subscriptions
 	stores  int  // bytes per delivery, if the result is to be compared with the disk's rate
 	run     func(b *bench, p *peer.Process) (*outcome, error)
+	// atRest, if set, replaces run. It selects the result from an observation of the idle broker.
+	atRest func(*outcome) float64
 }
 
 // Sizes of the scenarios.
@@ -60,7 +51,7 @@ const (
 
 // runsOn reports whether the scenario is measured on a kind of broker.
 func (s scenario) runsOn(k peer.Kind) bool {
-	return (!k.Variant || s.durable) && (!k.NoGroups || !s.shared) && (k.Only == nil || slices.Contains(k.Only, s.name))
+	return (!k.NoGroups || !s.shared) && (k.Only == nil || slices.Contains(k.Only, s.name))
 }
 
 func scenarios() []scenario {
@@ -91,7 +82,7 @@ func scenarios() []scenario {
 					"The rate is measured from SUBSCRIBE to the last message.", retained),
 		},
 		scenario{
-			name: "store-retained", title: "Storing retained messages, QoS 1", unit: unit{name: "messages/s"}, durable: true,
+			name: "store-retained", title: "Storing retained messages, QoS 1", unit: unit{name: "messages/s"},
 			run: storeRetainedRun,
 			about: fmt.Sprintf(
 				"One publisher sends a retained message to each of %d new topics, with at most %d unacknowledged. "+
@@ -104,14 +95,15 @@ func scenarios() []scenario {
 					"The rate is measured from its CONNECT to the last message.", offline),
 		},
 		scenario{
-			name: "puback", title: "PUBACK latency, one QoS 1 message at a time", unit: micros, durable: true,
-			latency: true, run: pubackRun,
+			name: "puback", title: "PUBACK latency, one QoS 1 message at a time", unit: costUnit("PUBACK p50 µs"),
+			latency: true, ackOnly: true, run: pubackRun,
 			about: "One publisher sends to one subscriber, and waits until each message is acknowledged and delivered before " +
 				"it sends the next. The result is the median time from PUBLISH to PUBACK.",
 		},
 		rateScenario(0, rate0), rateScenario(1, rate1),
 	)
-	return slices.Concat(deviceScenarios(), all, suiteScenarios(), footprintScenarios(), connectScenarios())
+	light := []scenario{lightScenario(20), lightScenario(200)}
+	return slices.Concat(restScenarios(), light, deviceScenarios(), all, suiteScenarios(), footprintScenarios(), connectScenarios())
 }
 
 func pairs(n int) (pubs []load.Publisher, subs []load.Subscriber) {
@@ -134,7 +126,7 @@ func pairScenario(qos byte, n int) scenario {
 	}
 	return scenario{
 		name: fmt.Sprintf("qos%d-%dto%d", qos, n, n), title: fmt.Sprintf("QoS %d, %s", qos, title), about: about,
-		unit: perSecond, durable: qos > 0,
+		unit: perSecond,
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(n)
 			return b.run(p, withDefaultWindows(load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs}))
@@ -155,7 +147,7 @@ func fanOutRun(b *bench, p *peer.Process) (*outcome, error) { return fanOutTo(b,
 
 func fanInScenario(qos byte) scenario {
 	return scenario{
-		name: fmt.Sprintf("fanin-qos%d", qos), title: fmt.Sprintf("Fan-in 50 to 1, QoS %d", qos), unit: perSecond, durable: qos > 0,
+		name: fmt.Sprintf("fanin-qos%d", qos), title: fmt.Sprintf("Fan-in 50 to 1, QoS %d", qos), unit: perSecond,
 		about: fmt.Sprintf(
 			"%d publishers each have their own topic, and one subscriber receives them all through a wildcard. "+
 				"At most %d messages are in flight in total.", fanIn, credit0),
@@ -261,7 +253,7 @@ func pubackRun(b *bench, p *peer.Process) (*outcome, error) {
 func rateScenario(qos byte, rate int) scenario {
 	return scenario{
 		name: fmt.Sprintf("rate-qos%d", qos), title: fmt.Sprintf("Latency at %d messages/s, QoS %d", rate, qos),
-		unit: micros, durable: qos > 0, latency: true,
+		unit: costUnit("delivery p99 µs"), latency: true,
 		about: fmt.Sprintf(
 			"4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total. "+
 				"The result is the 99th percentile of the delivery latency. It is measured from the scheduled send time, "+

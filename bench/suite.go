@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -25,26 +26,26 @@ func suiteScenarios() []scenario {
 	const each = " one QoS 1 message of 16 bytes per second"
 	all := []scenario{
 		{
-			name: "mqttbs-conn", title: "mqttbs: 10,000 connections", run: suiteConnects,
+			name: "mqttbs-conn", title: "mqttbs: 10,000 connections", unit: costUnit("CONNACK p90 µs"), ackOnly: true, run: suiteConnects,
 			about: about("singlenode-conn-tcp-10K-100",
 				"Clients connect at 100 per second and stay connected. Only the last of the 10,000 are measured, "+
 					"and the others connect faster. "+connackTimes),
 		},
 		{
-			name: "mqttbs-fanout", title: "mqttbs: fan-out", durable: true, run: suiteRun(suiteFanOutClients),
+			name: "mqttbs-fanout", title: "mqttbs: fan-out", run: suiteRun(suiteFanOutClients),
 			about: about("fanout-1-1K-1-1K", "One publisher sends"+each+" to 1,000 subscribers."),
 		},
 		{
-			name: "mqttbs-p2p", title: "mqttbs: point to point", durable: true, run: suiteRun(devicePairs),
+			name: "mqttbs-p2p", title: "mqttbs: point to point", run: suiteRun(devicePairs),
 			about: about("p2p-1K-1K-1K-1K", "1,000 publishers each send"+each+" to their own subscriber."),
 		},
 		{
-			name: "mqttbs-shared", title: "mqttbs: shared subscription", durable: true, shared: true, run: suiteRun(deviceGroup),
+			name: "mqttbs-shared", title: "mqttbs: shared subscription", shared: true, run: suiteRun(deviceGroup),
 			about: about("sharedsub-1K-5-1K-1K", "1,000 publishers each send"+each+" to a group of 5."),
 		},
 	}
 	for i := range all {
-		all[i].unit, all[i].latency = micros, true
+		all[i].unit, all[i].latency = cmp.Or(all[i].unit, costUnit("delivery p90 µs")), true
 	}
 	return all
 }

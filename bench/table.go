@@ -20,6 +20,7 @@ type table struct {
 	notes     map[string][]string              // by scenario
 	diskRates []float64                        // bytes per second, one per round
 	finished  bool
+	machine   *machine
 
 	onRocketMQ bool // the tables include RocketMQ's CPU time
 	properties int  // mean size, in bytes, of the properties that a node adds to a flood message
@@ -61,6 +62,8 @@ func perMsg(o *outcome) float64      { return o.perMsg }
 func rocketmqMsg(o *outcome) float64 { return o.rocketmq }
 func generator(o *outcome) float64   { return o.generator }
 func others(o *outcome) float64      { return o.others }
+func wakeups(o *outcome) float64     { return o.wakeups }
+func anonymous(o *outcome) float64   { return float64(o.anonymous) / (1 << 20) }
 func memory(o *outcome) float64      { return float64(o.memory) / (1 << 20) }
 
 func quantile(h func(*outcome) *stats.Histogram, q float64) func(*outcome) float64 {
@@ -119,3 +122,13 @@ func number(v float64) string {
 	}
 	return s
 }
+
+// numberOrDash formats v, or returns a dash if v is 0.
+func numberOrDash(v float64) string {
+	if v == 0 {
+		return "-"
+	}
+	return number(v)
+}
+
+func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }

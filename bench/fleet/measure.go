@@ -144,8 +144,8 @@ Unless a section says otherwise, clients use MQTT 3.1.1 and QoS 1. Standalone ro
 while mosquitto %s keeps everything in memory. RocketMQ runs as one broker with its default settings. CPU
 time and bytes read (from files and sockets, cached or not) are totals over all nodes. Memory is the
 peak of the largest node.
-`, time.Now().Format(time.DateOnly), peer.Version(b.module, peer.Ours), runtime.NumCPU(), peer.CPUModel(),
-		peer.Version(b.module, mosquitto)) // writes to memory cannot fail
+`, time.Now().Format(time.DateOnly), peer.Version(b.module, b.base, peer.Ours), runtime.NumCPU(), peer.CPUModel(),
+		peer.Version(b.module, b.base, mosquitto)) // writes to memory cannot fail
 }
 
 func writeTable(w io.Writer, s *scenario, rows []row) {

@@ -40,9 +40,12 @@ func Build(module, dir string, names ...string) error {
 	return nil
 }
 
-// Version returns the version of a built or installed program.
-func Version(module, program string) string {
+// Version returns the version of a built or installed program. Built programs are in dir.
+func Version(module, dir, program string) string {
 	switch program {
+	case Ours: // the binary may come from a different commit than the checkout
+		version, _, _ := strings.Cut(strings.TrimPrefix(run("", filepath.Join(dir, Ours), "version"), Ours+" "), " ")
+		return version
 	case "mosquitto":
 		out, _ := exec.Command("mosquitto", "-h").Output() // exits with status 3
 		line, _, _ := strings.Cut(string(out), "\n")

@@ -17,19 +17,16 @@ type Kind struct {
 	Program    string // rocketmqtt, mosquitto, flashmq, rumqttd, mochi, nats or floor
 	Durability string // the guarantee that a PUBACK gives
 
-	// Variant is true if the kind differs from another only in durability. Scenarios that do not
-	// depend on durability skip it.
-	Variant bool
-
-	// Only lists the scenarios that the kind supports. If it is nil, the kind supports all of them.
+	// Only lists the scenarios in which the kind is measured. Nil means all of them.
 	Only []string
 
 	// NoGroups is true if the broker does not support shared subscriptions.
 	NoGroups bool
 
-	args    func(site) ([]string, error)
-	metrics bool
-	tls     bool
+	args       func(site) ([]string, error)
+	metrics    bool
+	tls        bool
+	monitoring bool
 }
 
 // site tells a broker where its files are and where to listen.
@@ -37,6 +34,7 @@ type site struct {
 	programs, dir string
 	port          string
 	cert, key     string // empty without TLS
+	monitoring    bool
 }
 
 // ifTLS returns the given text or arguments if the listener uses TLS.
@@ -50,6 +48,13 @@ func ifTLS[T any](s site, settings T) (none T) {
 // WithTLS returns the kind with TLS on its listener.
 func (k Kind) WithTLS() Kind {
 	k.tls = true
+	return k
+}
+
+// WithMonitoring returns the kind with rocketmqtt's console and metrics enabled, as they are by
+// default. It has no effect on other brokers.
+func (k Kind) WithMonitoring() Kind {
+	k.monitoring = true
 	return k
 }
 
@@ -72,7 +77,7 @@ func Kinds() []Kind {
 			Durability: "written and synced before PUBACK (flushDiskType=SYNC_FLUSH, the default)",
 		},
 		{
-			Name: Ours + " async", Program: "rocketmqtt", Variant: true, args: rocketmqtt("ASYNC_FLUSH"),
+			Name: Ours + " async", Program: "rocketmqtt", Only: asyncScenarios, args: rocketmqtt("ASYNC_FLUSH"),
 			Durability: "written before PUBACK but not synced; survives a process crash but not a power loss (flushDiskType=ASYNC_FLUSH)",
 		},
 		{
@@ -96,15 +101,15 @@ func Kinds() []Kind {
 			Durability: "JetStream file store, written before PUBACK, synced every 2 minutes (sync_interval, the default)",
 		},
 		{
-			Name: "NATS sync", Program: "nats", NoGroups: true, Variant: true, args: nats("always"),
+			Name: "NATS sync", Program: "nats", NoGroups: true, Only: natsSyncScenarios, args: nats("always"),
 			Durability: "JetStream file store, synced before PUBACK (sync_interval: always)",
 		},
 		{
-			Name: "floor", Program: "floor", Variant: true, Only: floorScenarios, args: floor("-sync"),
+			Name: "floor", Program: "floor", Only: floorScenarios, args: floor("-sync"),
 			Durability: "written and synced before PUBACK; [a bare event loop](peers/floor/main.go), not a full broker",
 		},
 		{
-			Name: "floor async", Program: "floor", Variant: true, Only: floorScenarios, args: floor(),
+			Name: "floor async", Program: "floor", Only: floorScenarios, args: floor(),
 			Durability: "the same event loop; written but never synced",
 		},
 	}
@@ -146,6 +151,9 @@ func withSettings(settings ...string) func(site) ([]string, error) {
 		common := []string{
 			"mqttPort=" + s.port, "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn",
 			"maxInflightQoS2=1024", "maxPublishRate=0",
+		}
+		if s.monitoring {
+			common = append(common, "exporterPort=0", "consolePort=0")
 		}
 		secure := ifTLS(s, []string{
 			"mqttPort=off", "enableTlsServer=true", "mqttTlsPort=" + s.port, "sslServerCertFile=" + s.cert, "sslServerKeyFile=" + s.key,
@@ -193,7 +201,15 @@ listen {
 	return []string{os.Getenv(FlashMQEnv), "--config-file", name}, os.WriteFile(name, []byte(conf), 0o600)
 }
 
-var floorScenarios = []string{"qos1-1to1", "qos1-4to4", "puback", "rate-qos1", "backend-4k", "backend-128"}
+// Variants show the cost of a sync, so they run in only a few scenarios of each type.
+var (
+	asyncScenarios = []string{
+		"devices", "devices-group", "backend-4k", "backend-128", "qos1-1to1", "qos2-1to1", "store-retained",
+		"puback", "rate-qos1", "connect",
+	}
+	natsSyncScenarios = []string{"backend-128", "puback"}
+	floorScenarios    = []string{"backend-4k", "backend-128", "puback", "rate-qos1"}
+)
 
 func floor(flags ...string) func(site) ([]string, error) {
 	return func(s site) ([]string, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -52,7 +53,7 @@ func parseStatus(b []byte, key string) (int64, error) {
 	return 0, fmt.Errorf("%s %w", key, errProc)
 }
 
-// CPU returns the CPU time that a process has used.
+// CPU returns the CPU time that a process has used, with nanosecond resolution.
 func CPU(pid int) (time.Duration, error) {
 	var ts unix.Timespec
 	err := unix.ClockGettime(int32(^pid<<3|2), &ts) // see clock_getcpuclockid(3)
@@ -74,32 +75,74 @@ func ResetPeak(pid int) error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)
 }
 
-// Busy returns the CPU time used by the whole machine, excluding I/O wait.
-func Busy() (time.Duration, error) {
-	b, err := os.ReadFile("/proc/stat")
+// BytesWritten returns the number of bytes that a process has caused to be written to disk.
+func BytesWritten(pid int) (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	if err != nil {
 		return 0, err
 	}
-	return parseBusy(b)
+	return parseBytesWritten(b)
 }
 
-// parseBusy reads "cpu  user nice system idle iowait irq softirq steal ...".
-func parseBusy(b []byte) (time.Duration, error) {
-	fields := bytes.Fields(b[:max(bytes.IndexByte(b, '\n'), 0)])
-	if len(fields) < 9 || string(fields[0]) != "cpu" {
-		return 0, fmt.Errorf("/proc/stat %w", errProc)
+func parseBytesWritten(b []byte) (n int64, err error) {
+	_, rest, _ := strings.Cut(string(b), "\nwrite_bytes:")
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		return 0, fmt.Errorf("write_bytes %w", errProc)
 	}
-	var sum int64
-	for i, f := range fields[1:9] {
-		n, err := strconv.ParseInt(string(f), 10, 64)
+	return n, nil
+}
+
+// Wakeups returns how often the live threads of a process have been scheduled onto a core.
+func Wakeups(pid int) (int64, error) { return sumWakeups(fmt.Sprintf("/proc/%d/task", pid)) }
+
+// sumWakeups adds up the third field of the schedstat file of each thread in dir.
+func sumWakeups(dir string) (sum int64, err error) {
+	threads, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, err
+	}
+	for _, thread := range threads {
+		name := filepath.Join(dir, thread.Name(), "schedstat")
+		b, err := os.ReadFile(name)
+		if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+			continue // the thread has just exited
+		}
 		if err != nil {
-			return 0, fmt.Errorf("/proc/stat: %w", err)
+			return 0, err
 		}
-		if i != 3 && i != 4 {
-			sum += n
+		var running, waiting, wakeups int64
+		if _, err := fmt.Sscan(string(b), &running, &waiting, &wakeups); err != nil {
+			return 0, fmt.Errorf("%s %w", name, errProc)
 		}
+		sum += wakeups
 	}
-	return time.Duration(sum) * tick, nil
+	return sum, nil
+}
+
+// MachineTimes holds CPU times since boot, summed over all cores.
+type MachineTimes struct {
+	Busy   time.Duration // used by processes and the kernel
+	Stolen time.Duration // withheld by the hypervisor while a core had work to do
+	Total  time.Duration // includes idle time and I/O wait
+}
+
+// MachineCPU returns the CPU times of the whole machine, with a resolution of 10 ms.
+func MachineCPU() (MachineTimes, error) {
+	b, err := os.ReadFile("/proc/stat")
+	if err != nil {
+		return MachineTimes{}, err
+	}
+	return parseMachineTimes(b)
+}
+
+func parseMachineTimes(b []byte) (MachineTimes, error) {
+	var user, nice, system, idle, iowait, irq, softirq, steal time.Duration
+	_, err := fmt.Sscanf(string(b), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal)
+	if err != nil {
+		return MachineTimes{}, fmt.Errorf("/proc/stat %w", errProc)
+	}
+	busy := user + nice + system + irq + softirq
+	return MachineTimes{Busy: busy * tick, Stolen: steal * tick, Total: (busy + idle + iowait + steal) * tick}, nil
 }
 
 // CPUModel returns the model name of the machine's CPU.

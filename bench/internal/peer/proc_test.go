@@ -3,6 +3,7 @@ package peer
 import (
 	"os"
 	"testing"
+	"testing/fstest"
 	"time"
 )
 
@@ -16,11 +17,40 @@ func TestParseStatus(t *testing.T) {
 	}
 }
 
-func TestParseBusy(t *testing.T) {
-	if d, err := parseBusy([]byte("cpu  1 2 4 1000 1000 8 16 32 0 0\ncpu0 1\n")); d != 63*tick || err != nil {
-		t.Error(d, err)
+func TestParseMachineTimes(t *testing.T) {
+	got, err := parseMachineTimes([]byte("cpu  1 2 4 1000 2000 8 16 32 64 0\ncpu0 1\n"))
+	if got != (MachineTimes{Busy: 31 * tick, Stolen: 32 * tick, Total: 3063 * tick}) || err != nil {
+		t.Error(got, err)
 	}
-	if _, err := parseBusy(nil); err == nil {
+	if _, err := parseMachineTimes([]byte("cpu  1 2\n")); err == nil {
+		t.Error("malformed input was accepted")
+	}
+}
+
+func TestParseBytesWritten(t *testing.T) {
+	if n, err := parseBytesWritten([]byte("wchar: 1\nwrite_bytes: 4096\nother_write_bytes: 2\n")); n != 4096 || err != nil {
+		t.Error(n, err)
+	}
+	if _, err := parseBytesWritten(nil); err == nil {
+		t.Error("malformed input was accepted")
+	}
+}
+
+func TestSumWakeups(t *testing.T) {
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{
+		"valid/1/schedstat":     {Data: []byte("1000 200 3\n")},
+		"valid/2/schedstat":     {Data: []byte("5000 600 40\n")},
+		"valid/exited":          {Mode: os.ModeDir},
+		"malformed/1/schedstat": {Data: []byte("1000 200\n")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := sumWakeups(dir + "/valid"); n != 43 || err != nil {
+		t.Error(n, err)
+	}
+	if _, err := sumWakeups(dir + "/malformed"); err == nil {
 		t.Error("malformed input was accepted")
 	}
 }
@@ -31,7 +61,7 @@ func TestReadsThisProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := Busy()
+	all, err := MachineCPU()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +73,9 @@ func TestReadsThisProcess(t *testing.T) {
 		}
 		used = now - before
 	}
-	now, err := Busy()
-	if err != nil || used < 5*tick || now-all < used-4*tick {
-		t.Errorf("this process used %s, the machine %s, %v", used, now-all, err)
+	now, err := MachineCPU()
+	if err != nil || used < 5*tick || now.Busy-all.Busy < used-4*tick {
+		t.Errorf("this process used %s, the machine %s, %v", used, now.Busy-all.Busy, err)
 	}
 	rss, peak, err := Memory(os.Getpid())
 	if err != nil || rss < 1<<20 || peak < rss/2 {

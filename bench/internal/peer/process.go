@@ -53,7 +53,7 @@ func Start(k Kind, programs, base string) (*Process, error) {
 
 // Restart stops the broker and starts it again with the same data. It returns the startup time.
 func (p *Process) Restart() (time.Duration, error) {
-	if err := p.end(); err != nil {
+	if err := p.end(syscall.SIGTERM); err != nil {
 		return 0, err
 	}
 	began := time.Now()
@@ -70,7 +70,7 @@ func (p *Process) Crash() {
 
 // Shutdown stops the broker gracefully, and keeps its files for Resume.
 func (p *Process) Shutdown() error {
-	err := p.end()
+	err := p.end(syscall.SIGTERM)
 	p.cmd = nil
 	return err
 }
@@ -91,7 +91,7 @@ func (p *Process) prepare(k Kind, programs string) error {
 	if err := os.Mkdir(p.DataDir(), 0o700); err != nil {
 		return err
 	}
-	s := site{programs: programs, dir: p.DataDir(), port: fmt.Sprint(port)}
+	s := site{programs: programs, dir: p.DataDir(), port: fmt.Sprint(port), monitoring: k.monitoring}
 	if k.tls {
 		s.cert, s.key = filepath.Join(p.dir, "cert.pem"), filepath.Join(p.dir, "key.pem")
 		p.TLS, err = writeCertificate(s.cert, s.key)
@@ -164,14 +164,21 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 // returns an error if the broker had already exited.
 func (p *Process) Stop() error {
 	defer func() { _ = os.RemoveAll(p.dir) }()
-	return p.end()
+	return p.end(syscall.SIGTERM)
 }
 
-func (p *Process) end() error {
+// Discard is like Stop, but does not wait for a graceful shutdown. Do not use it for a node of a
+// cluster, because the other nodes would have to recover its sessions.
+func (p *Process) Discard() error {
+	defer func() { _ = os.RemoveAll(p.dir) }()
+	return p.end(syscall.SIGKILL)
+}
+
+func (p *Process) end(signal syscall.Signal) error {
 	if p.cmd == nil { // it never started, or Crash or Shutdown ended it
 		return nil
 	}
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := p.cmd.Process.Signal(signal); err != nil {
 		<-p.exited
 		return fmt.Errorf("the broker had already exited: %s\n%s", p.cmd.ProcessState, p.log())
 	}
