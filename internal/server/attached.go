@@ -32,7 +32,7 @@ func (wouldBlock) Error() string   { return "read would block" }
 func (wouldBlock) Timeout() bool   { return true }
 func (wouldBlock) Temporary() bool { return true }
 
-// attach moves a TCP or Unix socket to its event loop. If that is not possible, for example because
+// attach moves a TCP or Unix socket to a group of event loops. If that is not possible, for example because
 // no file descriptor is available, the connection keeps its goroutine. An error means that the
 // socket is unusable.
 func (s *sock) attach(ls *loops) error {
@@ -49,7 +49,7 @@ func (s *sock) attach(ls *loops) error {
 	if n := s.c.s.opts.MaxUnsent; n > 0 {
 		limitUnsentFD(fd, n)
 	}
-	l := ls.all[fd%len(ls.all)]
+	p := ls.groups[fd%len(ls.groups)].poller
 	if _, ok := nc.(*net.UnixConn); ok {
 		s.c.readiness.Or(shortReads)
 	}
@@ -60,15 +60,15 @@ func (s *sock) attach(ls *loops) error {
 	ok = s.use()
 	if ok {
 		s.nc, s.fd = nil, int32(fd)
-		s.loop.Store(l)
+		s.poller.Store(p)
 	}
 	s.c.mu.Unlock()
 	if !ok {
-		l.poller.closeSocket(fd)
+		p.closeSocket(fd)
 		return net.ErrClosed
 	}
 	defer s.release()
-	return errors.Join(nc.Close(), l.poller.add(fd, s.c))
+	return errors.Join(nc.Close(), p.add(fd, s.c))
 }
 
 // use keeps the file descriptor open until release is called, so that its number cannot be reused.
@@ -91,7 +91,7 @@ func (s *sock) release() {
 	}
 }
 
-func (s *sock) closeFD() { s.loop.Load().poller.closeSocket(int(s.fd)) }
+func (s *sock) closeFD() { s.poller.Load().closeSocket(int(s.fd)) }
 
 // control calls f with the descriptor if the socket is attached and still open.
 func (s *sock) control(f func(fd int)) {
@@ -208,7 +208,7 @@ func (c *conn) claim(r readiness) bool {
 	return was&claimed == 0
 }
 
-// unclaim returns the connection to its loop. It returns false if more input may have arrived in
+// unclaim returns the connection to its loops. It returns false if more input may have arrived in
 // the meantime.
 func (c *conn) unclaim() bool {
 	state := c.readiness.Load()

@@ -16,7 +16,7 @@ import (
 
 // conn is one client connection. It implements session.Conn.
 //
-// It has one reader at a time, which is either its event loop or a dedicated goroutine. While it
+// It has one reader at a time, which is either an event loop or a dedicated goroutine. While it
 // has output, it also has one writer at a time. All times are measured in scanner ticks (see
 // scan.go).
 type conn struct {
@@ -221,7 +221,7 @@ func (c *conn) endInput() {
 // Waits implements session.Conn. It hands the event loop over to another goroutine.
 func (c *conn) Waits() {
 	if c.step != 0 {
-		c.sock.loop.Load().handOver(c.step)
+		c.s.loops.Load().loopOf(c.step).handOver(c.step)
 		c.step = 0
 	}
 }

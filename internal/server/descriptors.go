@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
-// reservedFDs returns the number of file descriptors that connections must leave free. A loop has
-// two, and needs a third for a moment whenever a socket is attached to it.
+// reservedFDs returns the number of file descriptors that connections must leave free. A pair of
+// loops has three, and each loop needs another for a moment whenever a socket is attached.
 func (o *Options) reservedFDs() int { return o.ReservedFiles + o.MaxRefusing + 3*o.loops }
 
 // fewConnections is the threshold for a startup warning, which is logged if the open file limit

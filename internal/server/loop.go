@@ -2,14 +2,17 @@ package server
 
 import (
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// On Linux, each socket belongs to one of several event loops, and a connection has no goroutine of
-// its own. In one iteration, called a turn, a loop reads every ready connection and handles its
+// On Linux, each socket belongs to a small group of event loops, and a connection has no goroutine
+// of its own. In one iteration, called a turn, a loop reads the ready connections and handles their
 // packets, lets the store commit the resulting records, and writes once to each connection that has
-// output.
+// output. While one loop of a group waits for a sync, another serves the group's sockets.
 //
 // A loop is not tied to a goroutine, but only one goroutine, its holder, runs it at a time. Packet
 // handlers are ordinary code that may block. Before a handler blocks, the loop is handed over to a
@@ -27,6 +30,8 @@ const (
 // loops are the event loops of a server.
 type loops struct {
 	all     []*loop
+	groups  []*loopGroup
+	running sync.WaitGroup
 	output  outputList
 	stopped atomic.Bool
 	// attaching is a semaphore for sock.attach, with one slot per loop. While the kernel enlarges
@@ -38,10 +43,9 @@ type loops struct {
 
 type loop struct {
 	loops   *loops
-	poller  *poller
+	group   *loopGroup
 	batcher Batcher
 	pause   func(bytes int) time.Duration // Server.pause
-	done    chan struct{}                 // closed when the loop has ended
 
 	// step identifies the step that the holder is executing, or is 0 between steps. A step serves
 	// one connection or commits one batch. Whichever goroutine resets step to 0 becomes, or
@@ -50,13 +54,16 @@ type loop struct {
 	watched uint64 // value of step at the scanner's last tick; only the scanner uses it
 
 	// Only the holder of the loop uses the following fields.
-	steps    uint64
-	ready    []*conn       // connections that have input and are claimed by this loop
-	served   int           // number of entries in ready that have been served
-	input    int           // bytes read in this turn
-	wait     time.Duration // how long to pause after this turn
-	batching bool          // Batcher.BeginBatch has been called, but EndBatch has not
-	op       writeOp
+	steps     uint64        // the last step; see loopOf
+	ready     []*conn       // connections that have input and are claimed by this loop
+	served    int           // number of entries in ready that have been served
+	input     int           // bytes read in this turn
+	wait      time.Duration // how long to pause after this turn
+	batching  bool          // Batcher.BeginBatch has been called, but EndBatch has not
+	op        writeOp
+	events    pollEvents
+	polled    int       // number of events that the last poll returned
+	yieldedAt time.Time // when the holder last passed through the Go scheduler
 }
 
 // startLoops starts n event loops. It returns errors.ErrUnsupported on systems that do not support
@@ -64,15 +71,20 @@ type loop struct {
 func startLoops(n int, batcher Batcher, pause func(int) time.Duration) (*loops, error) {
 	ls := &loops{attaching: make(chan struct{}, n)}
 	ls.output.init(n)
-	for range n {
-		p, err := newPoller(n)
+	groups := max(n/loopsPerGroup, 1)
+	for range groups {
+		p, err := newPoller(groups)
 		if err != nil {
 			ls.stop()
 			return nil, err
 		}
-		l := &loop{loops: ls, poller: p, batcher: batcher, pause: pause, done: make(chan struct{}), op: newWriteOp()}
+		ls.groups = append(ls.groups, newLoopGroup(p, runtime.GOMAXPROCS(0) > n))
+	}
+	for i := range n {
+		l := &loop{loops: ls, group: ls.groups[i%groups], batcher: batcher, pause: pause, steps: uint64(i), op: newWriteOp()}
 		ls.all = append(ls.all, l)
 		ls.output.join()
+		ls.running.Add(1)
 		go l.run()
 	}
 	return ls, nil
@@ -81,10 +93,12 @@ func startLoops(n int, batcher Batcher, pause func(int) time.Duration) (*loops, 
 // stop ends the loops. All of their connections must have ended.
 func (ls *loops) stop() {
 	ls.stopped.Store(true)
-	for _, l := range ls.all {
-		l.poller.wake()
-		<-l.done
-		l.poller.close()
+	for _, g := range ls.groups {
+		g.poller.wake()
+	}
+	ls.running.Wait()
+	for _, g := range ls.groups {
+		g.poller.close()
 	}
 }
 
@@ -93,7 +107,8 @@ func (l *loop) run() {
 	for l.read() && l.commit() {
 		l.write()
 		if l.loops.stopped.Load() {
-			close(l.done)
+			l.group.poller.wake() // one event wakes only one loop of the group
+			l.loops.running.Done()
 			return
 		}
 		l.poll()
@@ -136,10 +151,30 @@ func (l *loop) commit() (held bool) {
 		return true
 	}
 	l.batching = false
+	// A handover costs more CPU time than the rest of a small turn. It is needed only if no other
+	// loop is free to serve the sockets, or if this loop has claimed input that it has yet to read.
+	var waiter store.DiskWaiter = waitInPlace{l}
+	if l.group.idle.Load() == 0 || len(l.ready) > 0 {
+		waiter = handOverFirst{l}
+	}
 	step := l.beginStep()
-	l.batcher.EndBatch()
+	l.batcher.EndBatch(waiter)
 	return l.endStep(step)
 }
+
+// waitInPlace is a store.DiskWaiter that keeps the loop, and only leaves the output to others. If
+// another goroutine hands the loop over, the output list counts one writer too few until the wait
+// ends, which at worst starts an extra one.
+type waitInPlace struct{ *loop }
+
+func (w waitInPlace) BeginDiskWait() { w.loops.output.delegate() }
+func (w waitInPlace) EndDiskWait()   { w.loops.output.join() }
+
+// handOverFirst is a store.DiskWaiter that continues the loop on another goroutine.
+type handOverFirst struct{ *loop }
+
+func (h handOverFirst) BeginDiskWait() { h.handOver(h.step.Load()) }
+func (h handOverFirst) EndDiskWait()   {}
 
 func (l *loop) write() {
 	for range turnWrites {
@@ -149,20 +184,6 @@ func (l *loop) write() {
 		}
 		c.flush(&l.op)
 	}
-}
-
-// poll collects the connections of the next turn. It sleeps if there is nothing to do.
-func (l *loop) poll() {
-	if l.wait > 0 && l.loops.output.leave() {
-		time.Sleep(l.wait)
-		l.loops.output.join()
-	}
-	if l.poller.poll(false, l.handleEvent) > 0 || len(l.ready) > 0 || !l.loops.output.leave() {
-		runtime.Gosched() // A busy loop would otherwise keep other goroutines waiting for 10 ms.
-		return
-	}
-	l.poller.poll(true, l.handleEvent)
-	l.loops.output.join()
 }
 
 // handleEvent handles a readiness event from the poller.
@@ -175,8 +196,11 @@ func (l *loop) handleEvent(c *conn, e readiness) {
 	}
 }
 
+// loopOf returns the loop that a step belongs to. Each loop counts from its own index.
+func (ls *loops) loopOf(step uint64) *loop { return ls.all[step%maxLoops] }
+
 func (l *loop) beginStep() uint64 {
-	l.steps++
+	l.steps += maxLoops
 	step := l.steps
 	l.step.Store(step)
 	return step

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -134,7 +135,7 @@ type countingBatcher struct {
 
 func (b *countingBatcher) BeginBatch() { b.begun.Add(1) }
 
-func (b *countingBatcher) EndBatch() {
+func (b *countingBatcher) EndBatch(store.DiskWaiter) {
 	if b.ended.Add(1) == 1 {
 		b.hold.RLock()
 		defer b.hold.RUnlock()

@@ -10,7 +10,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Options configures a Server. Handler is required. For every other field, the zero value selects
@@ -105,10 +107,10 @@ type Options struct {
 	// NoLoops disables the event loops, as on systems other than Linux.
 	NoLoops bool
 
-	// tick is the scanner's interval [a tenth of the shortest timeout, between 10 ms and 500 ms].
+	// tick is the scanner's interval [an eighth of the shortest timeout, from 10 ms to 250 ms].
 	tick  time.Duration
 	quiet time.Duration // idle time before Client.Quiet is called [5 s]
-	loops int           // number of event loops [one per core, at most maxLoops]
+	loops int           // number of event loops [cores.Loops, at most maxLoops]
 }
 
 // Batcher is a store that commits all the appends from one turn of an event loop in a single batch.
@@ -116,15 +118,15 @@ type Batcher interface {
 	// BeginBatch announces that EndBatch will be called soon. Calls from different loops may
 	// overlap.
 	BeginBatch()
-	// EndBatch may commit and deliver the batch itself. It calls Server.BeforeWait before it waits
-	// for the disk.
-	EndBatch()
+	// EndBatch may commit and deliver the batch itself. It notifies the caller of any wait for the
+	// disk. Only one caller at a time may be made to wait.
+	EndBatch(caller store.DiskWaiter)
 }
 
 type noBatcher struct{}
 
-func (noBatcher) BeginBatch() {}
-func (noBatcher) EndBatch()   {}
+func (noBatcher) BeginBatch()               {}
+func (noBatcher) EndBatch(store.DiskWaiter) {}
 
 // Validate returns an error that names the first invalid option.
 func (o *Options) Validate() error {
@@ -187,9 +189,9 @@ func (o *Options) withDefaults() Options {
 		d.Stopping = func(context.Context) {}
 	}
 	shortest := min(d.ConnectTimeout, d.PacketTimeout, d.WriteTimeout, d.CloseTimeout)
-	orInt(&d.tick, min(max(shortest/10, 10*time.Millisecond), 500*time.Millisecond))
+	orInt(&d.tick, min(max(shortest/8, 10*time.Millisecond), syncutil.BaseInterval))
 	orInt(&d.quiet, 5*time.Second)
-	orInt(&d.loops, min(cores.Count(), maxLoops))
+	orInt(&d.loops, min(cores.Loops(), maxLoops))
 	if d.Batcher == nil {
 		d.Batcher = noBatcher{}
 	}

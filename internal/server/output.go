@@ -86,6 +86,14 @@ func (o *outputList) leave() bool {
 	return o.head == nil
 }
 
+// delegate unregisters a writer that has no time to write. If connections are waiting, a new
+// goroutine takes its place.
+func (o *outputList) delegate() {
+	if !o.leave() {
+		go o.drainFunc()
+	}
+}
+
 func (o *outputList) drain() {
 	op := o.ops.Get().(*writeOp)
 	defer o.ops.Put(op)

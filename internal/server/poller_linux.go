@@ -9,19 +9,24 @@ import (
 	"net"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// poller is the epoll instance of a loop. Each socket is registered once, in edge-triggered mode.
+// poller is the epoll instance of a loopGroup. Each socket is registered once, in edge-triggered
+// mode, so an event wakes only one loop.
 type poller struct {
 	epoll, wakeup int // file descriptors
 	stride        int // number of pollers, which divide the descriptors among them
-	events        [256]unix.EpollEvent
+	parking       *parking
 
 	mu    sync.Mutex
 	conns []*conn // indexed by descriptor / stride
 }
+
+// pollEvents receives the events of one poll.
+type pollEvents [256]unix.EpollEvent
 
 func newPoller(stride int) (p *poller, err error) {
 	p = &poller{stride: stride}
@@ -38,15 +43,23 @@ func newPoller(stride int) (p *poller, err error) {
 		p.close()
 		return nil, fmt.Errorf("create an eventfd: %w", err)
 	}
+	p.parking, err = newParking(p.epoll)
+	if err != nil {
+		p.close()
+		return nil, err
+	}
 	return p, nil
 }
 
 func (p *poller) close() {
+	if p.parking != nil {
+		_ = p.parking.file.Close()
+	}
 	_ = unix.Close(p.wakeup)
 	_ = unix.Close(p.epoll)
 }
 
-// wake interrupts the current poll, or else the next one.
+// wake interrupts one current poll, or else the next one.
 func (p *poller) wake() {
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
@@ -81,19 +94,21 @@ func (p *poller) get(fd int) *conn {
 	return p.conns[fd/p.stride]
 }
 
-// poll calls handle for each socket that has become ready, and returns the number of events. A
-// stale event may reach a new connection that reuses the descriptor. That is harmless, because the
-// connection then finds nothing to do.
-func (p *poller) poll(block bool, handle func(*conn, readiness)) int {
-	timeout := 0
-	if block {
-		timeout = -1
-	}
-	n, err := unix.EpollWait(p.epoll, p.events[:], timeout)
+// poll waits for events, and returns their number. The timeout is rounded down to milliseconds. The
+// goroutine keeps its processor while it waits.
+func (p *poller) poll(events *pollEvents, timeout time.Duration) int {
+	n, err := unix.EpollWait(p.epoll, events[:], int(timeout.Milliseconds()))
 	if err != nil { // interrupted by a signal
 		return 0
 	}
-	for _, e := range p.events[:n] {
+	return n
+}
+
+// dispatch calls handle for the sockets of the first n events. A stale event may reach a new
+// connection that reuses the descriptor. That is harmless, because the connection then finds
+// nothing to do.
+func (p *poller) dispatch(events *pollEvents, n int, handle func(*conn, readiness)) {
+	for _, e := range events[:n] {
 		if e.Fd < 0 {
 			continue
 		}
@@ -114,7 +129,6 @@ func (p *poller) poll(block bool, handle func(*conn, readiness)) int {
 			handle(c, r)
 		}
 	}
-	return n
 }
 
 // listenConfig sets the TCP keep-alive options on the listening socket. Accepted sockets inherit

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -33,7 +34,7 @@ const scanBatch = 512
 
 func (s *Server) scan() {
 	defer close(s.scanDone)
-	t := time.NewTicker(s.opts.tick)
+	t := syncutil.NewTicker(s.opts.tick)
 	defer t.Stop()
 	for {
 		select {

@@ -18,9 +18,9 @@ import (
 // attached.go), it never blocks.
 type sock struct {
 	c       *conn
-	nc      net.Conn             // nil once attached; conn.mu guards that change
-	loop    atomic.Pointer[loop] // nil unless attached
-	backlog *backlog             // only for an attached socket that carries TLS or WebSocket
+	nc      net.Conn               // nil once attached; conn.mu guards that change
+	poller  atomic.Pointer[poller] // nil unless attached
+	backlog *backlog               // only for an attached socket that carries TLS or WebSocket
 	// nil unless the peer is a load balancer that sends PROXY headers
 	proxied   *proxied
 	addr      netip.AddrPort // address of the socket's peer
@@ -38,7 +38,7 @@ type streamSocket interface {
 
 const closedFlag = 1 << 30
 
-func (s *sock) isAttached() bool { return s.loop.Load() != nil }
+func (s *sock) isAttached() bool { return s.poller.Load() != nil }
 
 // Read implements net.Conn.
 func (s *sock) Read(b []byte) (int, error) {

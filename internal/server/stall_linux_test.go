@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -32,9 +33,9 @@ func (allowAll) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
 	return auth.Identity{}, auth.Allowed
 }
 
-// startOnDisk runs real sessions and the embedded store on a single loop, with the scanner
+// startOnDisk runs real sessions and the embedded store on the given loops, with the scanner
 // effectively disabled. Syncs of the log block while stall is locked.
-func startOnDisk(t *testing.T, noSync bool, stall *sync.RWMutex) (dial func() net.Conn, st *local.Store) {
+func startOnDisk(t *testing.T, loops int, noSync bool, stall *sync.RWMutex) (dial func() net.Conn, st *local.Store) {
 	t.Helper()
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData && strings.Contains(op.Path, "/log/") {
@@ -51,7 +52,7 @@ func startOnDisk(t *testing.T, noSync bool, stall *sync.RWMutex) (dial func() ne
 	testutil.Must(t, err)
 	m, err := session.New(session.Options{Store: st, Router: router.New(), Log: log, Auth: allowAll{}})
 	testutil.Must(t, err)
-	s, err = New(Options{Handler: sessions{m}, Log: log, Batcher: st, loops: 1, tick: time.Hour})
+	s, err = New(Options{Handler: sessions{m}, Log: log, Batcher: st, loops: loops, tick: time.Hour})
 	testutil.Must(t, err)
 	addr, err := s.Listen(t.Context(), Listener{Kind: TCP, Addr: "127.0.0.1:0"})
 	testutil.Must(t, errors.Join(err, s.Start()))
@@ -79,8 +80,14 @@ func puback(id int) []byte { return []byte{0x40, 2, byte(id >> 8), byte(id)} }
 // Pings and QoS 0 messages are still served while other publishers are blocked on a sync, on a full
 // batch, or on their own in-flight limit.
 func TestStalledSyncDelaysNeitherPingsNorQoS0(t *testing.T) {
+	for _, loops := range []int{1, 2, 5} {
+		t.Run(strconv.Itoa(loops), func(t *testing.T) { testStalledSync(t, loops) })
+	}
+}
+
+func testStalledSync(t *testing.T, loops int) {
 	var stall sync.RWMutex
-	dial, st := startOnDisk(t, false, &stall)
+	dial, st := startOnDisk(t, loops, false, &stall)
 	first, large, many, other := dial(), dial(), dial(), dial()
 	send(t, other, frame(mqtt.SUBSCRIBE, 2, []byte{0, 1, 0, 1, 't', 0}))
 	expect(t, other, []byte{0x90, 3, 0, 1, 0})
@@ -94,6 +101,9 @@ func TestStalledSyncDelaysNeitherPingsNorQoS0(t *testing.T) {
 	resume := sync.OnceFunc(stall.Unlock)
 	defer resume()
 	send(t, first, publishQoS1(1, 0))
+	for range 20 { // nothing hands over the loop that syncs until the next batch is full
+		isServed()
+	}
 	var writers sync.WaitGroup
 	for c, load := range map[net.Conn]struct{ count, size int }{large: {100, 50 << 10}, many: {5000, 0}} {
 		writers.Go(func() {
@@ -116,7 +126,7 @@ func TestStalledSyncDelaysNeitherPingsNorQoS0(t *testing.T) {
 
 func TestStalledSyncDelaysNothingWithAsyncFlush(t *testing.T) {
 	var stall sync.RWMutex
-	dial, _ := startOnDisk(t, true, &stall)
+	dial, _ := startOnDisk(t, 1, true, &stall)
 	c := dial()
 	stall.Lock()
 	defer stall.Unlock()

@@ -145,8 +145,8 @@ func (c *conn) wantWriter() {
 }
 
 func (c *conn) startWriter() {
-	if l := c.sock.loop.Load(); l != nil {
-		l.loops.output.push(c)
+	if c.sock.isAttached() {
+		c.s.loops.Load().output.push(c)
 	} else {
 		go c.writeAll()
 	}

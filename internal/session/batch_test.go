@@ -182,7 +182,7 @@ func BenchmarkQoS1(b *testing.B) {
 				for ; messages > 0; messages -= perRead {
 					disk.BeginBatch()
 					feedBatch(pub, input)
-					disk.EndBatch()
+					disk.EndBatch(nil)
 					<-conn.full
 					feedBatch(sub, conn.pubacks)
 					conn.pubacks = conn.pubacks[:0]

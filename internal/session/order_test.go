@@ -188,7 +188,7 @@ func TestQoS0ThatWaitsMissesLaterSubscriptions(t *testing.T) {
 			var subscribed sync.WaitGroup
 			subscribed.Go(func() { late.subscribe(prefix+"t", 0) })
 			synctest.Wait()
-			disk.EndBatch()
+			disk.EndBatch(nil)
 			subscribed.Wait()
 
 			early.wantPublish("t", "2", 0)
@@ -218,7 +218,7 @@ func TestPubrelOrderAfterResumingWithoutExpiry(t *testing.T) {
 		disk.BeginBatch() // postpones the sync
 		sub.ack(mqtt.PUBREC, first.PacketID)
 		sub.ack(mqtt.PUBREC, second.PacketID)
-		disk.EndBatch()
+		disk.EndBatch(nil)
 		sub.wantAck(mqtt.PUBREL, first.PacketID, mqtt.Success)
 		sub.wantAck(mqtt.PUBREL, second.PacketID, mqtt.Success)
 	})

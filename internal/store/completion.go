@@ -74,3 +74,10 @@ func (g *WriteGroup) Wait() error {
 	g.pending.Wait()
 	return g.err
 }
+
+// DiskWaiter is a caller that lends its goroutine to the store, and has other duties. The store
+// notifies it before and after that goroutine waits for the disk.
+type DiskWaiter interface {
+	BeginDiskWait()
+	EndDiskWait()
+}

@@ -24,7 +24,11 @@ func Count() int {
 	return runtime.GOMAXPROCS(0)
 }
 
-// AddSpareProcs raises GOMAXPROCS above Count, unless GOMAXPROCS is set in the environment. Only
+// Loops returns the number of event loops to run, which is one per core. Even a single core gets
+// two, so that one can serve the sockets while the other waits for the disk.
+func Loops() int { return max(Count(), 2) }
+
+// AddSpareProcs raises GOMAXPROCS above Loops, unless GOMAXPROCS is set in the environment. Only
 // the main program should call it.
 //
 // A goroutine that blocks in a system call keeps its processor until the runtime's monitor thread
@@ -57,7 +61,6 @@ const limitInterval = 30 * time.Second
 
 func addSpareProcs() {
 	runtime.SetDefaultGOMAXPROCS()
-	n := runtime.GOMAXPROCS(0)
-	count.Store(int32(n))
-	runtime.GOMAXPROCS(n + spareProcs)
+	count.Store(int32(runtime.GOMAXPROCS(0)))
+	runtime.GOMAXPROCS(Loops() + spareProcs)
 }

@@ -30,7 +30,7 @@ func TestFollowsTheLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 		addSpareProcs()
-		if Count() != c.want || runtime.GOMAXPROCS(0) != c.want+spareProcs {
+		if Count() != c.want || runtime.GOMAXPROCS(0) != max(c.want, 2)+spareProcs {
 			t.Errorf("%d cores and %d processors, want %d cores", Count(), runtime.GOMAXPROCS(0), c.want)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package syncutil has the two ways in which background loops wait and are woken.
+// Package syncutil has the ways in which background loops wait and are woken.
 package syncutil
 
 import (

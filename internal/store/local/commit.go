@@ -16,14 +16,14 @@ import (
 //
 // Waking a goroutine costs more than processing a small batch. So when no other batch is in flight,
 // one goroutine runs both of those stages: either the committer or the goroutine of a network event
-// loop. An event loop's goroutine hands the loop over to another goroutine before it blocks on the
-// disk.
+// loop. The event loop is notified before it blocks on the disk, so that its connections are still
+// served.
 
 // BeginBatch implements server.Batcher.
 func (s *Store) BeginBatch() { s.batchers.Add(1) }
 
-// EndBatch implements server.Batcher.
-func (s *Store) EndBatch() {
+// EndBatch implements server.Batcher. caller is nil if the calling goroutine is free to block.
+func (s *Store) EndBatch(caller store.DiskWaiter) {
 	s.batchers.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,16 +33,25 @@ func (s *Store) EndBatch() {
 	if !s.committing && !s.closing && s.unfinished.Load() == 0 && !s.isForCommitterLocked() {
 		b := s.takeBatchLocked()
 		s.mu.Unlock()
-		if s.needsDisk(b) {
-			s.opts.BeforeWait()
-		}
-		b.err = s.commitBatch(b)
-		s.finishBatch(b)
+		s.commitInline(b, caller)
+		s.publishBatch(b)
 		s.mu.Lock()
 		s.committing = false
 	}
 	if s.hasWorkLocked() || s.closing {
 		s.work.Signal()
+	}
+}
+
+// commitInline commits b and makes it visible, on the goroutine of an event loop.
+func (s *Store) commitInline(b *batch, caller store.DiskWaiter) {
+	if caller != nil && s.needsDisk(b) {
+		caller.BeginDiskWait()
+		defer caller.EndDiskWait()
+	}
+	b.err = s.commitBatch(b)
+	if b.err == nil {
+		b.err = s.makeVisible(b)
 	}
 }
 
@@ -204,6 +213,11 @@ func (s *Store) finishBatch(b *batch) {
 	if b.err == nil {
 		b.err = s.makeVisible(b)
 	}
+	s.publishBatch(b)
+}
+
+// publishBatch acknowledges and delivers a batch that is visible or has failed, and recycles it.
+func (s *Store) publishBatch(b *batch) {
 	s.complete(b)
 	if b.err == nil {
 		s.delivered.Store(b.next())

@@ -54,7 +54,7 @@ type onLoop struct{ *local.Store }
 
 func (s onLoop) Append(m *store.Message, done store.Completion, token uint64) {
 	s.BeginBatch()
-	defer s.EndBatch()
+	defer s.EndBatch(nil)
 	s.Store.Append(m, done, token)
 }
 

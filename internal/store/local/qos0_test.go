@@ -70,7 +70,7 @@ func TestQoS0FollowsItsPublisher(t *testing.T) {
 			}
 			d.put("sensor", "t/b", 0, "other")
 			d.expect("a other")
-			d.EndBatch()
+			d.EndBatch(nil)
 			if recs := d.expect("b c d e f"); len(recs) == 5 && recs[1].PublishedAt() != recs[3].Position {
 				d.Errorf("c was published at %v, want %v", recs[1].PublishedAt(), recs[3].Position)
 			}
@@ -91,7 +91,7 @@ func TestRetainedValuesOfAllPublishersStayInOrder(t *testing.T) {
 		d.put("cat", "state", 1, "e")
 		d.put("dan", "state", 0, "f")
 		d.expect("")
-		d.EndBatch()
+		d.EndBatch(nil)
 		d.expect("a b c d e f")
 	})
 }
@@ -112,7 +112,7 @@ func TestPublisherWaitsWhenTooMuchIsHeld(t *testing.T) {
 			d.Errorf("%d messages are held, want 1", len(returned))
 		}
 		d.put("sensor", "t", 0, "other")
-		d.EndBatch()
+		d.EndBatch(nil)
 		d.expect("other a b c d")
 	})
 }
