@@ -5,6 +5,8 @@ import (
 	"os"
 	"runtime/debug"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // limitHeap sets Go's memory limit, unless the environment does.
@@ -35,7 +37,7 @@ func paceCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	tick := time.NewTicker(time.Second)
+	tick := syncutil.NewTicker(time.Second)
 	defer tick.Stop()
 	before, percent, lastRate := readHeapStats(), 100, uint64(0)
 	for {

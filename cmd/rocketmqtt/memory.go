@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // Go's garbage collector lets the heap grow up to twice its live size and keeps the free memory for
@@ -48,7 +50,7 @@ func (m *heapStats) isIdle(before *heapStats) bool {
 // releaseMemory returns unused memory to the operating system whenever the process is idle, until
 // ctx is done.
 func releaseMemory(ctx context.Context) {
-	tick := time.NewTicker(memoryTick)
+	tick := syncutil.NewTicker(memoryTick)
 	defer tick.Stop()
 	before := readHeapStats()
 	var next time.Time

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -82,7 +83,7 @@ func (a *Attachment) Pump(ctx context.Context, sink Sink, o PumpOptions) error {
 }
 
 func (p *pump) run(ctx context.Context) error {
-	tick, retry := time.NewTicker(time.Second), time.NewTimer(0)
+	tick, retry := syncutil.NewTicker(time.Second), time.NewTimer(0)
 	defer tick.Stop()
 	defer retry.Stop()
 	for ctx.Err() == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -66,15 +67,17 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	if e := n.control.WatchdogInterval; e > 0 {
 		every = min(every, e)
 	}
-	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(listSweepInterval)
+	status, poll, purge := syncutil.NewTicker(every), syncutil.NewTicker(filewatch.Interval), syncutil.NewTicker(listSweepInterval)
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
 	// $SYS needs its own ticker only if its interval differs, so that a snapshot is not taken
 	// twice.
 	var sys <-chan time.Time
-	if n.cfg.Topics.SysInterval != every {
-		sys = time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
+	if n.cfg.Topics.SysInterval != every && n.cfg.Topics.SysInterval > 0 {
+		tick := syncutil.NewTicker(n.cfg.Topics.SysInterval)
+		defer tick.Stop()
+		sys = tick.C
 	}
 	banned := n.bans.Changed()
 	for {

@@ -16,7 +16,7 @@ import (
 func (m *Manager) reauthorizeLoop() {
 	var tick <-chan time.Time
 	if every := m.opts.ReauthorizeInterval; every > 0 {
-		t := time.NewTicker(max(every/10, time.Millisecond))
+		t := syncutil.NewTicker(max(every/10, time.Millisecond))
 		defer t.Stop()
 		tick = t.C
 	}

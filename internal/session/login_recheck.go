@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // rechecks holds the connected clients whose credentials are checked periodically (auth.Recheck),
@@ -56,7 +58,7 @@ func (m *Manager) recheckLoop() {
 		<-m.stop
 		cancel()
 	})
-	tick := time.NewTicker(m.opts.RecheckTick)
+	tick := syncutil.NewTicker(m.opts.RecheckTick)
 	defer tick.Stop()
 	for {
 		select {

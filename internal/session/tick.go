@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -31,7 +32,7 @@ func (m *Manager) tick() {
 // everyInterval calls the given function once per ProgressInterval, until the Manager is closed or
 // the store fails.
 func (m *Manager) everyInterval(do func()) {
-	t := time.NewTicker(m.opts.Limits.ProgressInterval)
+	t := syncutil.NewTicker(m.opts.Limits.ProgressInterval)
 	defer t.Stop()
 	for {
 		select {

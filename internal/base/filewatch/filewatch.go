@@ -14,11 +14,13 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 const (
 	// Interval is how often Poll should be called.
-	Interval = 300 * time.Millisecond
+	Interval = syncutil.BaseInterval
 	// MaxDelay is how long a series of complete versions can postpone a load. A script that enrolls
 	// devices for an hour must not keep a deleted user valid for that hour.
 	MaxDelay = time.Second

@@ -78,9 +78,17 @@ func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed f
 			p.Set(to)
 			changed(from, to, used)
 		}
-		wait := time.Duration((heap-used)/(fastestGrowth/1000)) * time.Millisecond
-		if !syncutil.Sleep(ctx, min(max(wait, 20*time.Millisecond), time.Second)) {
+		if !syncutil.Sleep(ctx, untilSample(heap-used)) {
 			return
 		}
 	}
+}
+
+// untilSample returns the time until the next sample, given the bytes that are still free.
+func untilSample(free int64) time.Duration {
+	untilFull := time.Duration(free/(fastestGrowth/1000)) * time.Millisecond
+	if untilFull < syncutil.BaseInterval {
+		return max(untilFull, 20*time.Millisecond)
+	}
+	return syncutil.UntilTick(min(untilFull.Truncate(syncutil.BaseInterval), time.Second))
 }

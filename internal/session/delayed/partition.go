@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -96,8 +97,9 @@ func (p *partition) takeEarliest() (due int64) {
 	return due
 }
 
-// Run publishes messages as they become due, until Options.Stop is closed or the store fails. It
-// checks the time once per interval, and reads the store only when a message is due.
+// Run publishes messages as they become due, until Options.Stop is closed or the store fails. While
+// messages are pending, it checks the time once per interval. It reads the store only when a
+// message is due.
 func (s *Scheduler) Run(interval time.Duration) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -110,7 +112,8 @@ func (s *Scheduler) Run(interval time.Duration) {
 	for i := range partitions {
 		partitions[i].Scheduler, partitions[i].number = s, i
 	}
-	tick := time.NewTicker(interval)
+	idleInterval := max(interval, syncutil.BaseInterval)
+	tick := time.NewTimer(syncutil.UntilTick(interval))
 	defer tick.Stop()
 	for {
 		select {
@@ -121,8 +124,10 @@ func (s *Scheduler) Run(interval time.Duration) {
 		case <-tick.C:
 		}
 		if pending, _ := s.opts.Store.CountDelayed(); pending == 0 {
+			tick.Reset(syncutil.UntilTick(idleInterval))
 			continue
 		}
+		tick.Reset(syncutil.UntilTick(interval))
 		now := s.opts.Now()
 		for i := range partitions {
 			if p := &partitions[i]; !p.busy.Load() && p.isDue(now) {

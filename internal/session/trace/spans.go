@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -73,7 +74,7 @@ func (s *Exporter) Add(step *Step) {
 
 // Run sends spans until ctx is done, and then makes one short attempt to send the remaining ones.
 func (s *Exporter) Run(ctx context.Context) {
-	tick := time.NewTicker(flushInterval)
+	tick := syncutil.NewTicker(flushInterval)
 	defer tick.Stop()
 	defer s.client.CloseIdleConnections()
 	var batch []span

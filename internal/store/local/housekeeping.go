@@ -9,11 +9,11 @@ import (
 // housekeep is the housekeeping goroutine. It triggers periodic syncs, flushes the view, detects
 // clock jumps and deletes expired retained messages.
 func (s *Store) housekeep() {
-	check := time.NewTicker(s.opts.CheckInterval)
+	check := syncutil.NewTicker(s.opts.CheckInterval)
 	defer check.Stop()
 	var lazy <-chan time.Time
 	if s.opts.NoSync {
-		t := time.NewTicker(s.opts.FlushInterval)
+		t := syncutil.NewTicker(s.opts.FlushInterval)
 		defer t.Stop()
 		lazy = t.C
 	}

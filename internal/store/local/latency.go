@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -119,7 +120,7 @@ func (s *Store) SlowDisk() *health.Problem {
 // logSlowDisk logs when the problem begins and ends. It has a goroutine of its own, because all the
 // others use the disk.
 func (s *Store) logSlowDisk() {
-	tick := time.NewTicker(slowOperation)
+	tick := syncutil.NewTicker(slowOperation)
 	defer tick.Stop()
 	for logged := store.DiskNormal; ; {
 		select {

@@ -2,7 +2,6 @@ package local
 
 import (
 	"errors"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
@@ -12,7 +11,7 @@ import (
 
 // trim is the goroutine that runs the reclaimer. No other goroutine removes segments.
 func (s *Store) trim() {
-	check := time.NewTicker(s.opts.CheckInterval)
+	check := syncutil.NewTicker(s.opts.CheckInterval)
 	defer check.Stop()
 	for {
 		if s.failure.get() == nil {

@@ -2,8 +2,8 @@ package local
 
 import (
 	"cmp"
-	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
@@ -11,7 +11,7 @@ import (
 // succeeding after that, so the store would otherwise acknowledge messages that are lost on
 // restart.
 func (s *Store) watchFiles(anchors []*kv.Anchor) {
-	tick := time.NewTicker(kv.AnchorInterval)
+	tick := syncutil.NewTicker(kv.AnchorInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -178,7 +178,7 @@ func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
 		return
 	}
 
-	tick := time.NewTicker(interval)
+	tick := syncutil.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		l.ProbeQuota(false, stop)
