@@ -32,9 +32,9 @@ func (wouldBlock) Error() string   { return "read would block" }
 func (wouldBlock) Timeout() bool   { return true }
 func (wouldBlock) Temporary() bool { return true }
 
-// attach moves a TCP or Unix socket to a group of event loops. If that is not possible, for example because
-// no file descriptor is available, the connection keeps its goroutine. An error means that the
-// socket is unusable.
+// attach moves a TCP or Unix socket to a group of event loops. If that is not possible, for example
+// because no file descriptor is available, the connection keeps its goroutine. An error means that
+// the socket is unusable.
 func (s *sock) attach(ls *loops) error {
 	nc, ok := s.unattached().(streamSocket)
 	if !ok || ls == nil {
