@@ -208,7 +208,7 @@ var (
 		"puback", "rate-qos1", "connect",
 	}
 	natsSyncScenarios = []string{"backend-128", "puback"}
-	floorScenarios    = []string{"backend-4k", "backend-128", "puback", "rate-qos1"}
+	floorScenarios    = []string{"light-200", "backend-4k", "backend-128", "puback", "rate-qos1"}
 )
 
 func floor(flags ...string) func(site) ([]string, error) {
