@@ -92,13 +92,20 @@ func (l *loop) poll() {
 func (l *loop) awaitEvents(now time.Time, hold bool) int {
 	l.group.idle.Add(1)
 	defer l.group.idle.Add(-1)
-	if !hold {
-		return l.group.poller.park(&l.events)
+	poller := l.group.poller
+	if hold {
+		if now.Sub(l.yieldedAt) >= yieldAfter {
+			l.yield(now)
+		}
+		return poller.poll(&l.events, maxHold-now.Sub(l.yieldedAt))
 	}
-	if now.Sub(l.yieldedAt) >= yieldAfter {
+
+	// Parking would return at once, although other goroutines may need this processor.
+	if n := poller.poll(&l.events, 0); n > 0 {
 		l.yield(now)
+		return n
 	}
-	return l.group.poller.poll(&l.events, maxHold-now.Sub(l.yieldedAt))
+	return poller.park(&l.events)
 }
 
 func (l *loop) yield(now time.Time) {
