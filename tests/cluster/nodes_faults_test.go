@@ -103,7 +103,9 @@ func TestNodesAnswerWithOneBroker(t *testing.T) {
 
 		testutil.Must(t, c.Broker(down).Kill())
 		op.await("clients show "+id, 0, "mqtt-1", `127\.0\.0\.1:\d+`)
-		op.await("nodes", 0, "mqtt-1 .* running", "mqtt-1 .*"+c.Broker(down).Name)
+		// If both nodes report the same problem, its text is printed only once.
+		name := c.Broker(down).Name
+		op.await("nodes", 0, "mqtt-1 .* running", name, "mqtt-1 .*("+name+"|RocketMQBrokerUnavailable, as above)")
 		op.disconnect(id, pump)
 
 		testutil.Must(t, c.Broker(down).Start())
