@@ -20,7 +20,7 @@ func untilTick(now time.Time, interval time.Duration) time.Duration {
 	return now.Add(interval).Truncate(min(interval, time.Second)).Sub(now)
 }
 
-// Ticker is like time.Ticker, but its ticks coincide with those of other Tickers, whenever they
+// Ticker is like time.Ticker, but Tickers fire at the same instants, regardless of when they
 // were created. That matters because each timer that fires in an idle process wakes several
 // threads. Only the first tick depends on the wall clock.
 type Ticker struct {
