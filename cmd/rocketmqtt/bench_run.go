@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -18,6 +19,8 @@ import (
 // benchHeader is the size of the header at the start of each payload. The header holds the
 // publisher's index, the sequence number and the scheduled send time.
 const benchHeader = 4 + 8 + 8
+
+var errUnacknowledged = fmt.Errorf("the broker did not acknowledge the last messages within %s", drainTimeout)
 
 // benchRun holds the state of one benchmark run.
 type benchRun struct {
@@ -93,12 +96,7 @@ func (l *benchRun) connect(ctx context.Context) error {
 		})
 	}
 	dialing.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 func (l *benchRun) connectOne(ctx context.Context, i int) (err error) {
@@ -154,7 +152,7 @@ func (l *benchRun) publishAll(ctx context.Context) error {
 		publishing.Go(func() {
 			errs[i] = l.publish(during, i)
 			if errs[i] == nil {
-				flushing, cancel := context.WithTimeout(ctx, drainTimeout)
+				flushing, cancel := context.WithTimeoutCause(ctx, drainTimeout, errUnacknowledged)
 				defer cancel()
 				errs[i] = l.pubs[i].Flush(flushing)
 			}
@@ -164,7 +162,7 @@ func (l *benchRun) publishAll(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil // the user interrupted the run, so report the results so far
 	}
-	return errors.Join(errs...)
+	return cmp.Or(errs...) // the publishers usually fail for the same reason
 }
 
 func (l *benchRun) publish(ctx context.Context, i int) error {

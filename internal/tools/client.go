@@ -81,7 +81,8 @@ func (c *Client) await(ctx context.Context, done <-chan struct{}) error {
 }
 
 // Publish sends each message that next returns after its delay, until next returns nil. The session
-// calls next itself, which saves a switch of goroutines per message. Call Publish at most once.
+// calls next itself, which saves a switch of goroutines per message. It does so only when the
+// window has room, so a message without a delay does not wait. Call Publish at most once.
 func (c *Client) Publish(ctx context.Context, next func() (m *mqtt.Publish, delay time.Duration)) error {
 	var m *mqtt.Publish
 	var step func()
@@ -92,20 +93,22 @@ func (c *Client) Publish(ctx context.Context, next func() (m *mqtt.Publish, dela
 		if ctx.Err() != nil {
 			return
 		}
-		if m != nil {
-			c.session.start(m)
-			c.o.Sent()
+		if m == nil {
+			var delay time.Duration
+			m, delay = next()
+			if m == nil {
+				close(done)
+				return
+			}
+			if delay > 0 {
+				timer.Reset(delay)
+				return
+			}
 		}
-		var delay time.Duration
-		m, delay = next()
-		switch {
-		case m == nil:
-			close(done)
-		case delay > 0:
-			timer.Reset(delay)
-		default:
-			c.input <- step
-		}
+		c.session.start(m)
+		c.o.Sent()
+		m = nil
+		c.input <- step
 	}
 	c.input <- step
 	return c.await(ctx, done)
@@ -122,7 +125,7 @@ func (c *Client) Flush(ctx context.Context) error {
 	case <-flushed:
 	case <-c.ended:
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 	return nil
 }

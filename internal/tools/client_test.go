@@ -130,6 +130,30 @@ func TestLostConnection(t *testing.T) {
 	}
 }
 
+// bench measures latency from the call of next, which must not precede a wait for the window.
+func TestFullWindow(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	errSilent := errors.New("the broker is silent")
+	c := connect(t, serve(t, func(b *broker) {
+		b.send(&mqtt.Connack{})
+		b.await(mqtt.PUBLISH)
+		cancel(errSilent)
+		b.await(mqtt.DISCONNECT)
+	}), ClientOptions{Window: 1, Sent: func() {}, Finished: func(*mqtt.Publish, bool) {}})
+	created := 0
+	_ = c.Publish(ctx, func() (*mqtt.Publish, time.Duration) {
+		created++
+		return &mqtt.Publish{Topic: []byte("a"), QoS: 1}, 0
+	})
+	if err := c.Flush(ctx); !errors.Is(err, errSilent) {
+		t.Errorf("Flush returned %v, want %v", err, errSilent)
+	}
+	c.Close()
+	if created != 1 {
+		t.Errorf("%d messages were created for a window of 1", created)
+	}
+}
+
 // Messages that arrive after the count of -C are not acknowledged, so a persistent session
 // keeps them for the next connection.
 func TestNoMoreMessages(t *testing.T) {
