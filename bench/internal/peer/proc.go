@@ -116,6 +116,9 @@ func sumWakeups(dir string) (sum int64, err error) {
 		}
 		sum += wakeups
 	}
+	if sum == 0 { // every thread has been scheduled at least once
+		return 0, fmt.Errorf("%s has no scheduler statistics; the kernel needs CONFIG_SCHED_INFO", dir)
+	}
 	return sum, nil
 }
 

@@ -42,6 +42,7 @@ func TestSumWakeups(t *testing.T) {
 		"valid/1/schedstat":     {Data: []byte("1000 200 3\n")},
 		"valid/2/schedstat":     {Data: []byte("5000 600 40\n")},
 		"valid/exited":          {Mode: os.ModeDir},
+		"unsupported/1":         {Mode: os.ModeDir},
 		"malformed/1/schedstat": {Data: []byte("1000 200\n")},
 	})
 	if err != nil {
@@ -50,8 +51,10 @@ func TestSumWakeups(t *testing.T) {
 	if n, err := sumWakeups(dir + "/valid"); n != 43 || err != nil {
 		t.Error(n, err)
 	}
-	if _, err := sumWakeups(dir + "/malformed"); err == nil {
-		t.Error("malformed input was accepted")
+	for _, name := range []string{"malformed", "unsupported"} {
+		if _, err := sumWakeups(dir + "/" + name); err == nil {
+			t.Errorf("%s input was accepted", name)
+		}
 	}
 }
 
