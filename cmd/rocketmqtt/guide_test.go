@@ -19,10 +19,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The commands in the guide work as written, and print what it shows.
-func TestBackendGuide(t *testing.T) {
+// backendExamples returns the guide for back ends, followed by the examples of the related guides.
+func backendExamples(t *testing.T) string {
+	t.Helper()
 	text, err := os.ReadFile("../../docs/guides/backend.md")
 	testutil.Must(t, err)
+	for _, part := range []struct{ page, heading string }{
+		{"docs/guides/shared-subscriptions.md", "## Ordered groups"},
+		{"docs/guides/webhooks.md", "# Webhooks"},
+		{"docs/guides/rewinding.md", "# Rewinding"},
+		{"docs/guides/publishers.md", "## Showing publishers to subscribers"},
+		{"docs/guides/devices.md", "## Messages for a sleeping device"},
+		{"docs/guides/devices.md", "## Knowing when a client has caught up"},
+	} {
+		page, err := os.ReadFile("../../" + part.page)
+		testutil.Must(t, err)
+		_, section, _ := strings.Cut(string(page), part.heading+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		if len(guideLines(section, "console")) == 0 {
+			t.Fatalf("%s has no example under %q", part.page, part.heading)
+		}
+		text = append(text, section...)
+	}
+	return string(text)
+}
+
+// The commands in the guides work as written, and print what they show.
+func TestBackendGuide(t *testing.T) {
+	text := backendExamples(t)
 	data, dir, port := t.TempDir(), t.TempDir(), porttest.Port(t)
 	posted := make(chan map[string]any, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -34,7 +58,7 @@ func TestBackendGuide(t *testing.T) {
 		}
 	}))
 	t.Cleanup(receiver.Close)
-	page := strings.NewReplacer("localhost:9091", "127.0.0.1:"+port, "http://localhost:8080", receiver.URL).Replace(string(text))
+	page := strings.NewReplacer("localhost:9091", "127.0.0.1:"+port, "http://localhost:8080", receiver.URL).Replace(text)
 	to := startBrokerIn(t, data, guideSettings(page, map[string]string{"consoleAddress": "127.0.0.1", "consolePort": port}))
 	exe, err := os.Executable()
 	testutil.Must(t, err)

@@ -15,7 +15,7 @@ import (
 // Each recipe in the documentation works with an imitation of what the page says about the product.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/guides/bridges.md")
+	page, err := os.ReadFile("../../docs/reference/bridges.md")
 	testutil.Must(t, err)
 	closeIf := func(bad func(*mqtt.Publish) bool, otherwise func(*mqtt.Publish) answer) func(*mqtt.Publish) answer {
 		return func(p *mqtt.Publish) answer {
