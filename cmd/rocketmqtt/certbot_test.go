@@ -38,7 +38,7 @@ func guideSettings(page string, settings map[string]string) map[string]string {
 // The deploy hook in the guide replaces the certificate of a running broker, and keeps the old one
 // if a file is missing. The test takes the part of certbot.
 func TestCertbotHook(t *testing.T) {
-	text, err := os.ReadFile("../../docs/guides/security.md")
+	text, err := os.ReadFile("../../docs/guides/tls.md")
 	testutil.Must(t, err)
 	_, section, _ := strings.Cut(string(text), "### Renewing with certbot\n")
 	section, _, _ = strings.Cut(section, "\n### ")
