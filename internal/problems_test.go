@@ -20,7 +20,7 @@ import (
 
 // The tables under "Health problems" have exactly one row for each kind in the catalog.
 func TestProblemsAreExplained(t *testing.T) {
-	const page = "docs/operate/troubleshooting.md"
+	const page = "docs/reference/problems.md"
 	b, err := os.ReadFile("../" + page)
 	if err != nil {
 		t.Fatal(err)
