@@ -27,7 +27,7 @@ func TestChineseReadme(t *testing.T) {
 		}
 		return text
 	}
-	chinese, readme, java := read("README.zh-CN.md"), read("README.md"), read("docs/start/from-java.md")
+	chinese, readme, java := read("README.zh-CN.md"), read("README.md"), read("docs/migrate/java.md")
 	english := between(readme, "## Quick start", "<!-- test -->") + between(readme, "## A cluster on RocketMQ", "\n## ") +
 		between(java, "## Migration steps", "\n## ")
 	if got, want := fencedBlock.FindAllString(chinese, -1), fencedBlock.FindAllString(english, -1); !slices.Equal(got, want) {

@@ -37,7 +37,7 @@ func TestExportsFor04(t *testing.T) {
 		t.Error("the refused import has created files")
 	}
 
-	_, section, _ := strings.Cut(string(readFile(t, "../../docs/operate/backup.md")), "### Going back to 0.4")
+	_, section, _ := strings.Cut(string(readFile(t, "../../CHANGELOG.md")), "#### Going back to 0.4")
 	recipe := exec.CommandContext(t.Context(), "sh", "-ec", strings.TrimPrefix(strings.Split(section, "```")[1], "sh"))
 	recipe.Dir = dir
 	testutil.Must(t, recipe.Run())

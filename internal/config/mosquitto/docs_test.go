@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables in docs/start/from-mosquitto.md")
+var update = flag.Bool("update", false, "rewrite the tables in docs/migrate/mosquitto.md")
 
 func (d directive) fullKey() string {
 	return map[scope]string{perListener: "listener.NAME.", security: "listener.NAME.", perBridge: "bridge.NAME."}[d.scope] + d.key
@@ -38,7 +38,7 @@ func table(heading string, match func(directive) bool) string {
 }
 
 func TestDocumentListsEveryDirective(t *testing.T) {
-	const path = "../../../docs/start/from-mosquitto.md"
+	const path = "../../../docs/migrate/mosquitto.md"
 	old, err := os.ReadFile(path)
 	testutil.Must(t, err)
 	page := string(old)
