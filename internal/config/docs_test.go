@@ -77,6 +77,9 @@ func confFile(file string, keys []Key) string {
 
 func confComment(k Key) string {
 	text := k.Doc + " Allowed values: " + k.Allowed + "."
+	if k.Reloadable {
+		text += " SIGHUP applies a new value."
+	}
 	if k.MustAgree {
 		text += " The nodes of a cluster must agree on it."
 	}
@@ -138,11 +141,11 @@ func TestConfigurationPage(t *testing.T) {
 }
 
 func TestFromJava(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join(root, "docs/start/from-java.md"))
+	b, err := os.ReadFile(filepath.Join(root, "docs/migrate/java.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "docs/start/from-java.md", replaceSection(t, string(b), "differing keys", differingTable(Keys())))
+	golden(t, "docs/migrate/java.md", replaceSection(t, string(b), "differing keys", differingTable(Keys())))
 }
 
 func TestConfFiles(t *testing.T) {

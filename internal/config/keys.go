@@ -155,8 +155,8 @@ func clientKeys() []Key {
 				"For example, Paho for Java loses its connection repeatedly. "+
 				"If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
-			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (return "+
-				"code 3 in MQTT 3). Existing sessions can still be resumed.", mustAgree),
+			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97. "+
+				"Existing sessions can still be resumed.", mustAgree),
 	}
 }
 
@@ -166,15 +166,15 @@ func quotaKeys() []Key {
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
 			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+
-				"Further connections are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
+				"Further connections are refused with 0x9F. 0 means no limit."),
 		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.Quotas.AddressConnections },
 			"Maximum concurrent connections from one address, or from one /64 network for IPv6. "+
-				"Further connections are refused with 0x97 (return code 3 in MQTT 3). "+
+				"Further connections are refused with 0x97. "+
 				"auto means 90% of maxConn, but at least 90000. 0 means that only maxConn applies. "+
 				"Behind a load balancer, all clients share the load balancer's address unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.UserConnectRate },
 			"Maximum new connections per second for one authenticated user, averaged over 100 s. "+
-				"Further connections are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
+				"Further connections are refused with 0x9F. 0 means no limit."),
 		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.Quotas.UserConnections },
 			"Maximum concurrent connections for one user. 0 means that only maxConn applies. "+
 				"auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, "+
@@ -182,7 +182,7 @@ func quotaKeys() []Key {
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
 			"Number of consecutive authentication failures after which an address is throttled. "+
 				"Until an attempt succeeds, only ten attempts per second are checked, "+
-				"and the rest are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
+				"and the rest are refused with 0x9F. 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
 			"Maximum number of times per minute that a client ID may connect to one node. "+
 				"A client ID that exceeds it is banned for flappingBanTime. 0 disables automatic bans."),
@@ -195,7 +195,7 @@ func quotaKeys() []Key {
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
 			"Maximum number of CONNECT packets that are processed concurrently. "+
 				"Only those with a persistent session or a will count. Up to 32 times as many can wait, for at most 5 s. "+
-				"The rest are refused with 0x89 (return code 3 in MQTT 3) so that their clients retry."),
+				"The rest are refused with 0x89 so that their clients retry."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.Quotas.PublishRate },
 			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 "+
 				"MB buffer, and then in its socket. 0 means no limit."),

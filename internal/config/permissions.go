@@ -17,7 +17,7 @@ func permissionKeys() []Key {
 				"with 0x87. drop accepts it without the will and logs a warning; mosquitto also accepts such clients."),
 		key(ServiceConf, "showPublishersTo", "", userNames(), func(c *Config) *[]string { return &c.ACL.ShowPublishersTo },
 			"The users whose MQTT 5 subscriptions may ask for the publisher and the time of each message. "+
-				"Default: nobody. See docs/guides/security.md.", mustAgreeAs(unordered(","))),
+				"Default: nobody. See docs/guides/publishers.md.", mustAgreeAs(unordered(","))),
 	}
 }
 

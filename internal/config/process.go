@@ -74,7 +74,7 @@ func processKeys() []Key {
 func policyKeys() []Key {
 	return []Key{
 		key(ServiceConf, "requiredClientIdPrefix", "", texts(), func(c *Config) *string { return &c.Sessions.ClientIDPrefix },
-			"Text that every client ID must begin with. Other clients are refused with 0x87 (return code 5 in MQTT 3)."),
+			"Text that every client ID must begin with. Other clients are refused with 0x87."),
 		key(ServiceConf, "maxPayloadSize", "0", sizeInts(0, 1<<28-1), func(c *Config) *int { return &c.Sessions.MaxPayload },
 			"Maximum size of a payload, in bytes. Unlike with maxPacketSizeInByte, the client stays connected: "+
 				"a larger message is rejected with 0x97, or dropped and acknowledged in MQTT 3. 0 means no limit."),

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,11 +22,11 @@ var subjects = []subject{
 		"mqttPort mqttWsPort bindAddress allowedOrigins proxyProtocol* forwardedForTrustedIPs",
 	},
 	{
-		"TLS", "See [TLS](../guides/security.md#tls) for a recipe.",
+		"TLS", "See [TLS](../guides/tls.md) for a recipe.",
 		"enableTlsSever ssl* mqttTlsPort mqttWssPort needClientAuth tlsRsaKeyExchange enableQuic quicPort",
 	},
 	{
-		"Authentication", "See [Authentication and TLS](../guides/security.md).",
+		"Authentication", "See [Authentication](../guides/authentication.md) and [Tokens](../guides/tokens.md).",
 		"passwordFile allowAnonymous login certificateUser jwt* username password secretKey bindClientId requiredClientIdPrefix",
 	},
 	{"Permissions", "See [Permissions](../guides/permissions.md).", "aclFile denied* showPublishersTo"},
@@ -35,11 +36,11 @@ var subjects = []subject{
 		"maxSessionExpiry maxQueuedMessages maxKeepAlive maxInflight* serverReceiveMaximum topicAliasMaximum",
 	},
 	{
-		"Retained messages and wills", "See [how to disable them](../start/deployment.md#disabling-retained-messages-and-wills).",
+		"Retained messages and wills", "See [how to disable them](../rocketmq/cluster.md#without-the-meta-module).",
 		"enableMetaModule retain* maxRetained* willGrace",
 	},
 	{
-		"Special topics", "See [Delayed messages](../guides/delayed.md) and [Client events](client-events.md).",
+		"Special topics", "See [Delayed messages](../guides/delayed.md) and [Client events](../reference/client-events.md).",
 		"delayedPublish maxDelayed* orderedGroups queuePrefix clientEventTopic p2p sysInterval allowControlCharacters",
 	},
 	{
@@ -66,15 +67,15 @@ var subjects = []subject{
 	},
 	{"Java proxies", "See [Java proxies](../guides/rocketmq.md#java-proxies).", "lmqDispatch clientRetryTopic maxLmqQueues"},
 	{
-		"Console and metrics", "See [The console](../operate/console.md) and [Metrics](metrics.md).",
+		"Console and metrics", "See [The console](../operate/console.md) and [Metrics](../reference/metrics.md).",
 		"console* exporter* enablePrometheus otlpEndpoint",
 	},
 	{
-		"Logging", "See [Log messages](log-messages.md).",
+		"Logging", "See [Log messages](../reference/log-messages.md).",
 		"logLevel logFormat logFile logDestinations logFacility logTimestamp logConnections logSubscriptions",
 	},
 	{
-		"Startup and shutdown", "See [Operations](../operate/operations.md).",
+		"Startup and shutdown", "See [Running the broker](../operate/running.md).",
 		"pidFile runAsUser stopTimeout drainTime serverReference",
 	},
 	{"Named listeners", "See [Listeners](../guides/listeners.md).", "listener.*"},
@@ -128,21 +129,51 @@ func (s subject) link() string {
 	return fmt.Sprintf("[%s](#%s)", s.title, strings.ReplaceAll(strings.ToLower(s.title), " ", "-"))
 }
 
-// keyCells renders a key's name, file and default. The manual teaches the correct spelling of the
+// keyCells renders a key's name, marks and default. The manual teaches the correct spelling of the
 // key that the Java proxy misspells.
 func keyCells(k Key) string {
 	cells := "| `" + strings.Replace(k.Name, "enableTlsSever", "enableTlsServer", 1) + "`"
-	if k.Java {
-		cells += " (J)"
+	if k.Reloadable {
+		cells += " (R)"
 	}
 	if k.MustAgree {
 		cells += " (=)"
 	}
-	cells += " | " + k.File
+	if k.Java {
+		cells += " (J)"
+	}
 	if k.Default == "" {
 		return cells + " | |"
 	}
 	return cells + " | `" + k.Default + "` |"
+}
+
+// omitCommonSyntax removes the rules that the page states once, under "Values". The conf files and
+// the error messages keep them, because they describe each key in isolation.
+func omitCommonSyntax(text string) string {
+	return strings.NewReplacer(
+		" A relative path is resolved against the conf directory.", "",
+		", with unit ms, s, m, h or d", "",
+		", as a number or with KB, MB or GB (1KB = 1024)", "",
+		" from 1 to 65535, 0 for any free one", "",
+		"comma-separated IP addresses or host names, or * for all interfaces (0.0.0.0 is IPv4 only)", "bind addresses",
+		"http://host/path or https://host/path, without credentials", "a URL",
+	).Replace(text)
+}
+
+// citedPage matches the path of a page of the manual, with an optional anchor.
+var citedPage = regexp.MustCompile(`docs/([\w/-]+\.md)(#[\w-]+)?`)
+
+// renderDescription turns the paths in a key's description into links. It omits a reference that
+// the introduction of the subject already has.
+func (s subject) renderDescription(k Key) string {
+	text := omitCommonSyntax(k.Doc)
+	for _, path := range citedPage.FindAllString(text, -1) {
+		if strings.Contains(s.intro, strings.TrimPrefix(path, "docs")+")") {
+			text = strings.NewReplacer(" See "+path+".", "", "; see "+path, "").Replace(text)
+		}
+	}
+	return cell(citedPage.ReplaceAllString(text, "[$1](../$1$2)"))
 }
 
 // keyTables renders the table of common keys, and the sections for all subjects. It fails unless
@@ -154,9 +185,9 @@ func keyTables(t *testing.T) (common, sections string) {
 	for _, s := range subjects {
 		fmt.Fprintf(&contents, "- %s\n", s.link())
 		fmt.Fprintf(&tables, "\n### %s\n\n%s\n\n", s.title, s.intro)
-		tables.WriteString("| Key | File | Default | Description | Allowed values |\n| --- | --- | --- | --- | --- |\n")
+		tables.WriteString("| Key | Default | Description | Allowed values |\n| --- | --- | --- | --- |\n")
 		for _, k := range s.selectKeys(t) {
-			fmt.Fprintf(&tables, "%s %s | %s |\n", keyCells(k), cell(k.Doc), cell(k.Allowed))
+			fmt.Fprintf(&tables, "%s %s | %s |\n", keyCells(k), s.renderDescription(k), cell(omitCommonSyntax(k.Allowed)))
 			links[k.Name] = append(links[k.Name], s.link())
 		}
 	}
@@ -167,7 +198,7 @@ func keyTables(t *testing.T) (common, sections string) {
 		}
 		byName[k.Name] = k
 	}
-	first.WriteString("| Key | File | Default | Set it to | Details |\n| --- | --- | --- | --- | --- |\n")
+	first.WriteString("| Key | Default | Set it to | Details |\n| --- | --- | --- | --- |\n")
 	for _, c := range commonKeys {
 		k, ok := byName[c.name]
 		if !ok {
@@ -176,4 +207,16 @@ func keyTables(t *testing.T) (common, sections string) {
 		fmt.Fprintf(&first, "%s %s | %s |\n", keyCells(k), c.purpose, links[c.name][0])
 	}
 	return first.String(), contents.String() + tables.String()
+}
+
+// The mark (R) comes from Key.Reloadable. Changed also skips whole sections, so their keys need
+// that field too.
+func TestKeysOfReloadableSectionsAreMarked(t *testing.T) {
+	for _, s := range sections() {
+		for _, k := range s.keys(anyName) {
+			if s.reloadable && !k.Reloadable {
+				t.Errorf("a reload applies %s, but the key lacks the option reloadable", k.Name)
+			}
+		}
+	}
 }

@@ -133,7 +133,7 @@ func connections() []family {
 				"was unavailable. The log has the cause."),
 		single(counter, "logins_busy_total", func(s *Sources) int64 { return s.Logins.Busy.Load() },
 			"Number of clients that were refused temporarily because too many password checks were in progress. "+
-				"If this keeps growing, use cheaper password hashes (see docs/guides/security.md)."),
+				"If this keeps growing, use cheaper password hashes (see docs/guides/limits.md)."),
 		single(gauge, "bans", func(s *Sources) int64 { return s.Bans },
 			"Number of active bans, including automatic ones. The limit is 100,000. "+
 				"Connections refused because of a ban are counted in connections_refused_total with reason=login."),

@@ -14,7 +14,7 @@ func nodeHealth() []family {
 	return []family{
 		labeled(gauge, problemFamily, "name", func(*Sources, put) {},
 			"1 for each kind of problem that rocketmqtt status shows. The series ends with the problem. "+
-				"docs/operate/troubleshooting.md lists the names."),
+				"docs/reference/problems.md lists the names."),
 		labeled(gauge, "certificate_expiry_timestamp_seconds", "key", func(s *Sources, p put) {
 			for _, c := range s.Certificates {
 				p(c.Expiry, c.Key)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -227,22 +228,30 @@ fires while the release has fewer targets than ` + "`replicas`" + `.
 
 `
 
+// citedPage matches the path of a page of the manual, with an optional anchor.
+var citedPage = regexp.MustCompile(`docs/([\w/-]+\.md)(#[\w-]+)?`)
+
 func docs() string {
 	var b strings.Builder
 	b.WriteString(docsHead)
-	const section = "### %s\n\n| Metric | Type | Labels | Meaning |\n| --- | --- | --- | --- |\n"
+	const section = "### %s\n\n| Metric | Type and labels | Meaning |\n| --- | --- | --- |\n"
 	for _, subject := range rows() {
 		fmt.Fprintf(&b, section, subject.title)
 		for _, f := range subject.all {
-			fmt.Fprintf(&b, "| `%s_%s` | %s | %s | %s |\n", namespace, f.name, kindName(&f), labelsOf(&f), f.help)
+			kind := kindName(&f)
+			if len(f.labels) > 0 {
+				kind += " by " + labelsOf(&f)
+			}
+			help := citedPage.ReplaceAllString(f.help, "[$1](../$1$2)")
+			fmt.Fprintf(&b, "| `%s_%s` | %s | %s |\n", namespace, f.name, kind, help)
 		}
 		b.WriteString("\n")
 	}
 	fmt.Fprintf(&b, section, "The process")
 	fmt.Fprintf(&b,
-		"| `%s_build_info` | gauge | `version`, `go_version` | Always 1. The labels give the versions of the broker and of Go. |\n",
+		"| `%s_build_info` | gauge by `version`, `go_version` | Always 1. The labels give the versions of the broker and of Go. |\n",
 		namespace)
-	fmt.Fprintf(&b, "| `%s_node_info` | gauge | `address` | %s |\n", namespace, nodeHelp)
+	fmt.Fprintf(&b, "| `%s_node_info` | gauge by `address` | %s |\n", namespace, nodeHelp)
 	b.WriteString(docsTail + ruleTable())
 	return b.String()
 }
@@ -258,9 +267,6 @@ func kindName(f *family) string {
 }
 
 func labelsOf(f *family) string {
-	if len(f.labels) == 0 {
-		return ""
-	}
 	values := make([][]string, len(f.labels))
 	s, _ := numberedSources()
 	f.values(&s, func(_ int64, labels ...string) {
