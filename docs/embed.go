@@ -5,5 +5,5 @@ import "embed"
 
 // Pages holds the manual's index and its pages in Markdown.
 //
-//go:embed README.md */*.md
+//go:embed *.md */*.md
 var Pages embed.FS

@@ -17,8 +17,6 @@ import (
 const (
 	manualDir   = "docs/"
 	manualIndex = manualDir + "README.md"
-	// movedNotice begins the one-line pages at the paths that released binaries mention.
-	movedNotice = "This page has moved"
 )
 
 var (
@@ -45,26 +43,14 @@ func TestLinksFindsProblems(t *testing.T) {
 		{"x.go", manualIndex + "#index", ""},
 		{"x.go", manualIndex + "#other", "no such heading"},
 		{"x.go", manualDir + "y.md", "does not exist"},
-		{"x.go", manualDir + "old.md", "has moved"},
 		{manualDir + "x.md", "# X", "not listed"},
 	} {
 		got := strings.Join(findBrokenLinks(t, fstest.MapFS{
-			manualIndex:          {Data: []byte("# Index")},
-			manualDir + "old.md": {Data: []byte(movedNotice)},
-			c.file:               {Data: []byte(c.text)},
+			manualIndex: {Data: []byte("# Index")},
+			c.file:      {Data: []byte(c.text)},
 		}), "\n")
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s with %q: got %q, want %q", c.file, c.text, got, c.want)
-		}
-	}
-}
-
-// The messages of released binaries send their users to these pages.
-func TestLinksOfReleasedVersions(t *testing.T) {
-	for name := range strings.FieldsSeq("bridges client-events commands configuration console delayed from-java health hooks " +
-		"listeners log-messages metrics operations permissions pub-sub rocketmq scaling security") {
-		if _, err := os.Stat("../" + manualDir + name + ".md"); err != nil {
-			t.Error(err)
 		}
 	}
 }
@@ -82,7 +68,7 @@ func findBrokenLinks(t *testing.T, root fs.FS) (problems []string) {
 			continue
 		}
 		anchors[name] = headingAnchors(text)
-		if strings.HasPrefix(name, manualDir) && !strings.HasPrefix(text, movedNotice) && !slices.Contains(indexed, name) {
+		if strings.HasPrefix(name, manualDir) && !slices.Contains(indexed, name) {
 			problems = append(problems, name+" is not listed in "+manualIndex)
 		}
 	}
@@ -92,8 +78,6 @@ func findBrokenLinks(t *testing.T, root fs.FS) (problems []string) {
 			switch _, err := fs.Stat(root, file); {
 			case err != nil:
 				problems = append(problems, fmt.Sprintf("%s: %s does not exist", name, file))
-			case strings.HasPrefix(files[file], movedNotice):
-				problems = append(problems, fmt.Sprintf("%s: %s has moved; use its new path", name, file))
 			case anchor != "" && !slices.Contains(anchors[file], anchor):
 				problems = append(problems, fmt.Sprintf("%s: %s: no such heading", name, target))
 			}

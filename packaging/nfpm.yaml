@@ -22,8 +22,7 @@ contents:
   - {src: dist/share/zsh/site-functions/_rocketmqtt, dst: /usr/share/zsh/vendor-completions/_rocketmqtt, packager: deb, file_info: {mode: 0644}}
   - {src: dist/share/zsh/site-functions/_rocketmqtt, dst: /usr/share/zsh/site-functions/_rocketmqtt, packager: rpm, file_info: {mode: 0644}}
   # The man page and the systemd unit refer to the manual.
-  - {src: "docs/**.{md,png,json}", dst: /usr/share/doc/rocketmqtt/docs, file_info: {mode: 0644}}
-  - {src: "{README,README.zh-CN,CHANGELOG}.md", dst: /usr/share/doc/rocketmqtt/, file_info: {mode: 0644}}
+  - {src: dist/manual/, dst: /usr/share/doc/rocketmqtt, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/rocketmqtt/copyright, file_info: {mode: 0644}}
   - {src: "${BINARIES}/LICENSES", dst: /usr/share/doc/rocketmqtt/LICENSES, expand: true, file_info: {mode: 0644}}
 scripts: {preinstall: packaging/preinstall.sh, postinstall: packaging/postinstall.sh, preremove: packaging/preremove.sh}

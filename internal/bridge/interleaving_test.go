@@ -14,7 +14,7 @@ import (
 // maxEvents is the number of changes and faults in an interleaving.
 const maxEvents = 3
 
-// expectation is what the rules in docs/guides/bridges.md allow at the end.
+// expectation is what the rules in docs/reference/bridges.md allow at the end.
 type expectation struct {
 	events byte
 	// The values that may win, as bit sets: the last change on each side, and any others.

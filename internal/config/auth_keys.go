@@ -18,7 +18,7 @@ func authKeys() []Key {
 			"Authentication methods, in the order in which they are tried. The first method that recognizes the client decides. "+
 				"Default: every method that is configured, in the order in which the allowed values are listed. "+
 				"users stands for the users that are managed through the API, and is part of the default if passwordFile is set. "+
-				"See docs/guides/security.md.", mustAgreeAs(withoutAnonymous), comparedIf(hasPredefinedListener)),
+				"See docs/guides/authentication.md.", mustAgreeAs(withoutAnonymous), comparedIf(hasPredefinedListener)),
 		key(ServiceConf, "passwordFile", "", files(), func(c *Config) *string { return &c.Auth.PasswordFile },
 			"File of client user names and password hashes, in the format of mosquitto's password_file. "+
 				"Edit it with rocketmqtt passwd FILE USER. Changes take effect within a second. "+

@@ -24,7 +24,7 @@ func hookKeys() []Key {
 	return []Key{
 		key(ServiceConf, "httpPreset", "", oneOf(hook.Presets()...), func(c *Config) *string { return &c.HTTP.Preset },
 			"The broker that your authentication and ACL servers were written for. "+
-				"It selects the request and response formats; see docs/guides/hooks.md."),
+				"It selects the request and response formats; see docs/reference/hooks.md."),
 		key(ServiceConf, "httpMethod", "", oneOf(http.MethodPost, http.MethodGet, http.MethodPut),
 			func(c *Config) *string { return &c.HTTP.Method },
 			"HTTP method of the requests. With GET, the body's fields are sent as query parameters. "+
@@ -176,7 +176,7 @@ func (l *loader) checkACLHook() {
 func (l *loader) warnUnknownPlaceholders(key string, headers []string, isLogin bool) {
 	for i, h := range headers {
 		if hook.HasUnknownPlaceholder(h, isLogin) {
-			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/guides/hooks.md for the supported ones",
+			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/reference/hooks.md for the supported ones",
 				l.withSource(key), i+1)
 		}
 	}

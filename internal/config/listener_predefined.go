@@ -34,7 +34,7 @@ func listenerKeys() (all []Key) {
 		port := p.prefix + "Port"
 		all = append(all,
 			key(ConnectConf, p.prefix+"Login", "", methodLists(), func(c *Config) *[]string { return &p.at(c).Methods },
-				"Authentication methods for "+port+". Overrides login and allowAnonymous. See docs/guides/security.md.",
+				"Authentication methods for "+port+". Overrides login and allowAnonymous. See docs/guides/authentication.md.",
 				mustAgree, comparedIfPredefined(func(l *Listener) bool { return l.Key("login") == p.prefix+"Login" })),
 			key(ConnectConf, p.prefix+"BindAddress", "", hosts(), func(c *Config) *[]string { return &p.at(c).BindAddress },
 				"Bind addresses for "+port+". Default: bindAddress, or localhost if bindAddress is not set and "+

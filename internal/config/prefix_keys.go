@@ -29,7 +29,7 @@ func prefixKeys() []Key {
 				"For $share/workers/fleet/#, the name is workers. See docs/guides/shared-subscriptions.md.", mustAgreeAs(unordered(","))),
 		key(ServiceConf, "queuePrefix", "false", bools(), func(c *Config) *bool { return &c.Prefixes.Queue },
 			"Treat a subscription to $queue/FILTER as the shared subscription $share/$queue/FILTER, as EMQX does. "+
-				"If false, it is an ordinary topic filter. See docs/guides/delayed.md.", mustAgree),
+				"If false, it is an ordinary topic filter. See docs/guides/shared-subscriptions.md.", mustAgree),
 		key(ServiceConf, "delayedPublish", "false", bools(), func(c *Config) *bool { return &c.Prefixes.Delayed },
 			"Store a message to $delayed/SECONDS/TOPIC, and publish it to TOPIC after that delay, as EMQX does. "+
 				"If false, it is an ordinary topic, but messages that are already pending "+

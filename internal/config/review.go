@@ -114,7 +114,7 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 	case c.HasAuthorizer() || slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP):
 		e.Text, e.Remedy = e.Text+", gain any permissions that depend on it and delete its offline session", remedy
 	default: // binding is not the right choice for phones and libraries that choose random IDs
-		e.Text += " and delete its offline session, but gains no topics (docs/guides/security.md#client-ids)"
+		e.Text += " and delete its offline session, but gains no topics (docs/guides/authentication.md#client-ids)"
 	}
 	return append(all, e)
 }

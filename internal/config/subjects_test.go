@@ -44,12 +44,12 @@ var subjects = []subject{
 		"delayedPublish maxDelayed* orderedGroups queuePrefix clientEventTopic p2p sysInterval allowControlCharacters",
 	},
 	{
-		"Limits", "See [Rate and connection limits](../guides/security.md#rate-and-connection-limits).",
+		"Limits", "See [Rate and connection limits](../guides/limits.md#rate-and-connection-limits).",
 		"maxPacketSizeInByte maxPayloadSize maxConn* maxPendingConnects connectTimeout webSocketPing maxSessions maxSubscriptions " +
 			"maxPublish* maxFailedLogins flapping*",
 	},
 	{
-		"Storage", "See [Disk space](../operate/operations.md#disk-space).",
+		"Storage", "See [Disk space](../operate/disks.md#disk-space).",
 		"dataDir store persistence retention* diskReserve autoRepair flushDiskType commitDelay segmentSize maxIndexBytes",
 	},
 	{
@@ -57,15 +57,15 @@ var subjects = []subject{
 		"memoryLimit maxTopicTreeBytes maxCatchUpBytes maxMemoryStoreBytes maxPendingBytes maxRecentBytes highWater lowWater",
 	},
 	{
-		"RocketMQ", "See [Running on RocketMQ](../guides/rocketmq.md).",
+		"RocketMQ", "See [Running on RocketMQ](../rocketmq/setup.md).",
 		"NAMESRV_ADDR rocketmq* staticFirstTopics defaultTopic maxFirstTopics percentFirstTopics topicQueueNums " +
 			"tagRules apsaraProperties requireSendOk queueFailover replacedBrokers",
 	},
 	{
-		"Clusters", "See [Running a cluster](../start/deployment.md#running-a-cluster).",
+		"Clusters", "See [Running a cluster](../rocketmq/cluster.md#running-a-cluster).",
 		"localAddress systemTopicPrefix node* sessionHandoffTimeout finalizeUpgrade",
 	},
-	{"Java proxies", "See [Java proxies](../guides/rocketmq.md#java-proxies).", "lmqDispatch clientRetryTopic maxLmqQueues"},
+	{"Java proxies", "See [Java proxies](../migrate/java.md#java-proxies).", "lmqDispatch clientRetryTopic maxLmqQueues"},
 	{
 		"Console and metrics", "See [The console](../operate/console.md) and [Metrics](../reference/metrics.md).",
 		"console* exporter* enablePrometheus otlpEndpoint",

@@ -10,7 +10,7 @@ import (
 func tagRulesKey() Key {
 	return key(ServiceConf, "tagRules", "", tagRules(), func(c *Config) *[]store.TagRule { return &c.RocketMQ.TagRules },
 		"Rules that set the RocketMQ tag and keys of messages. The first rule whose filter matches applies. "+
-			"Default: the tag MQTT_COMMON and no keys. See docs/guides/applications.md.", mustAgree)
+			"Default: the tag MQTT_COMMON and no keys. See docs/rocketmq/applications.md.", mustAgree)
 }
 
 func tagRules() kind[[]store.TagRule] {

@@ -43,7 +43,7 @@ func examineChain(cfg *config.Config, c certs.Chain) Finding {
 	}
 	if flaws := c.ServerFlaws(); flaws != nil {
 		f.Level, f.Text = Doubtful, f.Text+", but some clients reject it: "+strings.Join(flaws, "; ")
-		f.Hint = "issue it again as in docs/guides/security.md#tls, or use the certificate of rocketmqtt init"
+		f.Hint = "issue it again as in docs/guides/tls.md#tls, or use the certificate of rocketmqtt init"
 	}
 	return f
 }

@@ -280,6 +280,6 @@ func examineDiscards(values map[string]float64) []Finding {
 		Text: fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup",
 			100*discarded/read, read),
 		Hint: "a node reads every message of each first-level topic that it needs: move commands to their own first-level " +
-			"topic (docs/operate/sizing.md)",
+			"topic (docs/rocketmq/sizing.md)",
 	}}
 }

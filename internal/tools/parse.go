@@ -208,7 +208,7 @@ func describe[T any](table []option[T], t tool, mosquitto bool) (flags []Flag) {
 func help(t tool, mosquitto bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Usage: %s %s\n\n", t.command(mosquitto), Synopsis(t.String()))
-	fmt.Fprintf(&b, "It takes the options of mosquitto_%s 2.0. docs/reference/pub-sub.md lists the differences.\n\nOptions:\n", t)
+	fmt.Fprintf(&b, "It takes the options of mosquitto_%s 2.0. docs/migrate/mosquitto-tools.md lists the differences.\n\nOptions:\n", t)
 	for _, f := range flagsOf(t, mosquitto) {
 		fmt.Fprintf(&b, "  %s\n     ", strings.TrimSpace(strings.Join(f.Names, ", ")+" "+f.Value))
 		const width = 74

@@ -3,7 +3,7 @@
 //
 // Each tool has two dialects. Under the name of a mosquitto tool, it behaves like that tool in
 // mosquitto 2.0. As a subcommand of rocketmqtt, it accepts the same options and some more, but has
-// its own defaults and exit statuses. docs/reference/pub-sub.md lists the differences, and the code
+// its own defaults and exit statuses. docs/migrate/mosquitto-tools.md lists the differences, and the code
 // selects between them with Env.Mosquitto.
 package tools
 

@@ -6,7 +6,7 @@
 # The volumes are named after the project (-p). If you first ran this without -p, keep omitting it.
 #
 # Devices connect to port 1883 of the host as the user "fleet". Their password is a signature, as
-# described in docs/guides/security.md.
+# described in docs/guides/authentication.md.
 services:
   rocketmqtt:
     image: rocketmqtt

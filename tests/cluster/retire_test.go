@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// An operator follows docs/operate/brokers.md while a fleet is running.
+// An operator follows docs/rocketmq/brokers.md while a fleet is running.
 func TestRetirement(t *testing.T) {
 	previous := broker.Released(t, "51a2f37e")
 	s := startSite(t, testutil.Scale(t, 12))

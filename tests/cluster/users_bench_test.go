@@ -25,7 +25,7 @@ import (
 
 const fleetSize = 100_000
 
-// BenchmarkUsers measures the figures under "Users" in docs/operate/performance.md. Each case is
+// BenchmarkUsers measures the figures under "Users" in docs/performance/standalone.md. Each case is
 // one experiment, so run it with -benchtime 1x.
 func BenchmarkUsers(b *testing.B) {
 	for _, store := range []string{"standalone", "rocketmq"} {

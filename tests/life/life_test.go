@@ -1,7 +1,7 @@
 //go:build linux && long
 
 // Package life runs nodes for twenty lifetimes of a fleet whose names keep changing, and requires
-// that their use of resources levels off. See docs/operate/performance.md.
+// that their use of resources levels off. See docs/performance/standalone.md.
 package life
 
 import (

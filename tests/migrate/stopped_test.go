@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// TestStoppedNodeOnRocketMQ follows the steps in docs/operate/backup.md: a standalone broker moves
+// TestStoppedNodeOnRocketMQ follows the steps in docs/operate/export.md: a standalone broker moves
 // to RocketMQ with the same data directory, and no node runs during the commands.
 func TestStoppedNodeOnRocketMQ(t *testing.T) {
 	t.Parallel()

@@ -25,7 +25,7 @@ type channel struct {
 func (b *broker) breakChannel(s step) {
 	recovery := b.grace()
 	if s.has("denied") {
-		recovery = time.Minute // see "Rights in RocketMQ" in docs/operate/nodes.md
+		recovery = time.Minute // see "Rights in RocketMQ" in docs/rocketmq/nodes.md
 	}
 
 	c, i := &b.rocketmq.channel, len(b.channelFaults)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The steps and rules in this file follow "The system clock" in docs/operate/operations.md. The
+// The steps and rules in this file follow "The system clock" in docs/operate/running.md. The
 // other rules use elapsed time and know nothing about the clock, because it must not affect them.
 
 const day = 24 * time.Hour

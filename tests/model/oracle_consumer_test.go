@@ -73,7 +73,7 @@ func (o *oracle) mayCollect(c *consumer, m *message) bool {
 	local := o.sites[0]
 	until := m.publishedAt(local).to
 	if local.clustered && local.unreachable.overlaps(span{until - local.grace(), until + time.Minute}) {
-		until += time.Minute // see "New subscriptions" in docs/reference/guarantees.md
+		until += time.Minute // see "New subscriptions" in docs/rocketmq/guarantees.md
 	}
 	// A bridge and a handler get the retained messages of a new filter.
 	if (m.retain && c.kind != webhookKind) || local.rewindsOf(c.String()).mayRepeat(m, local) {

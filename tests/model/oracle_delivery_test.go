@@ -47,7 +47,7 @@ func (s *subscription) mayMatch(m *message) bool {
 	}
 	site := s.session.device.site
 	start := window.from
-	for _, outage := range site.unreachable { // see docs/reference/guarantees.md
+	for _, outage := range site.unreachable { // see docs/rocketmq/guarantees.md
 		if outage.overlaps(span{s.requested.from - site.grace(), s.requested.to}) {
 			window.from = min(window.from, min(start, outage.from)-time.Minute)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// These rules follow "Messages that wait" in docs/operate/troubleshooting.md. The oracle knows in
+// These rules follow "Messages that wait" in docs/reference/problems.md. The oracle knows in
 // hindsight that a message was waiting: it had been published, and first arrived later.
 
 var (

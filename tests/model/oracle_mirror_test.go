@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
-// The rules in this file follow "Retained messages" in docs/guides/bridges.md.
+// The rules in this file follow "Retained messages" in docs/reference/bridges.md.
 
 // checkMirror checks the values that both brokers hold at the end.
 func (o *oracle) checkMirror() {
@@ -79,7 +79,7 @@ func (o *oracle) mayStayCleared(last []*message) bool {
 }
 
 // mayBeHalfStored reports whether the remote value is from a publish that failed here between its
-// two writes to RocketMQ. Its publisher has to repeat it; see docs/guides/rocketmq.md.
+// two writes to RocketMQ. Its publisher has to repeat it; see docs/rocketmq/guarantees.md.
 func (o *oracle) mayBeHalfStored(last []*message, there string) bool {
 	local := o.sites[0]
 	return local.clustered && slices.ContainsFunc(last, func(m *message) bool {

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// These rules follow docs/operate/nodes.md.
+// These rules follow docs/rocketmq/nodes.md.
 
 const (
 	// detectionTime is how long the other nodes may take to declare a silent node dead.

@@ -8,7 +8,7 @@ import (
 )
 
 // hasCause reports whether the history explains a problem at the time of its diagnosis. The causes
-// and durations are those in docs/operate/troubleshooting.md. Any other problem has no cause.
+// and durations are those in docs/reference/problems.md. Any other problem has no cause.
 func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	const refusalHold, churnHold, sampling = 15 * time.Minute, 15 * time.Second, 15 * time.Second
 	local := o.sites[0]

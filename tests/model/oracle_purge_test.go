@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The rules in this file follow "Bans" in docs/guides/security.md.
+// The rules in this file follow "Bans" in docs/guides/revoking.md.
 
 // purgeRepeats is when every node has repeated a purge, counted from the ban or from its startup.
 const purgeRepeats = 2*time.Second + timerSlack

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The rules in this file follow "Disk space" in docs/operate/operations.md.
+// The rules in this file follow "Disk space" in docs/operate/disks.md.
 
 // room returns how many bytes the local store may hold, or at most 0 if there is no limit.
 func (h *history) room() int {

@@ -124,7 +124,7 @@ type permission struct{ always, ever bool }
 func (o *oracle) permitted(d *device, during span, allows func(grant) bool) permission {
 	p := permission{always: true}
 	for _, g := range d.grants {
-		if o.setup.text("acl") != "file" { // docs/guides/security.md: about twice httpAclCache
+		if o.setup.text("acl") != "file" { // docs/guides/revoking.md: about twice httpAclCache
 			g.to = d.site.faults.afterGap(g.to, 3*aclCache)
 		}
 		if g.overlaps(during) {

@@ -58,7 +58,7 @@ func (w *world) provenanceOf(p *mqtt.Publish) provenance {
 	return got
 }
 
-// checkProvenance follows "Who published a message" in docs/guides/security.md.
+// checkProvenance follows "Who published a message" in docs/guides/publishers.md.
 func (o *oracle) checkProvenance(s *session) {
 	if !o.asksForPublishers(s.device) {
 		return

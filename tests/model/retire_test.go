@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// retire follows docs/operate/brokers.md. It records no fault, because clients must not notice it.
+// retire follows docs/rocketmq/brokers.md. It records no fault, because clients must not notice it.
 func (b *broker) retire(s step) {
 	w, cluster := b.w, b.rocketmq.cluster
 	if b.rocketmq.hasRetired {

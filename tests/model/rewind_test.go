@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The rules in this file follow "Rewinding" in docs/operate/operations.md.
+// The rules in this file follow "Rewinding" in docs/guides/rewinding.md.
 
 // A rewind is an operator's request to move a recipient.
 type rewind struct {

@@ -66,7 +66,7 @@ func access(t *testing.T, o rocketmqtest.Options) {
 }
 
 // checkPermissions starts nodes whose accounts have all or only some of the permissions that
-// docs/guides/rocketmq.md requires. A node's log names any missing permission. With all
+// docs/rocketmq/setup.md requires. A node's log names any missing permission. With all
 // permissions, every feature works and RocketMQ refuses no request.
 func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret string) []string) {
 	t.Helper()

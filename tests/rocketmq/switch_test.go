@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// checkMigration follows the migration in docs/start/from-java.md and its rollback, without
+// checkMigration follows the migration in docs/migrate/java.md and its rollback, without
 // changing any setting. All Java proxies stop, nodes take over their clients, and then a Java proxy
 // takes over again. Each client receives every message exactly once, no matter when the message was
 // published.

@@ -49,7 +49,7 @@ var refusals = [numResults]struct{ reason, hint string }{
 	WrongPassword:  {reason: wrongCredentials, hint: passwordHint("rocketmqtt passwd FILE USER")},
 	Busy: {
 		reason: "too many clients are authenticating at once",
-		hint:   "the client can retry; cheaper password hashes help, see docs/guides/security.md",
+		hint:   "the client can retry; cheaper password hashes help, see docs/guides/limits.md",
 	},
 
 	NamelessCertificate: {

@@ -97,7 +97,7 @@ func (a advisor) explain(e *endpoint, r *response, answer Answer, err error) (An
 	hint := a.forStatus(r, e.method)
 	switch {
 	case err != nil && r.status/100 == 2:
-		return answer, withHint(err, "set httpPreset to the broker that the server was written for; see docs/guides/hooks.md")
+		return answer, withHint(err, "set httpPreset to the broker that the server was written for; see docs/reference/hooks.md")
 	case err != nil:
 		return answer, withHint(err, hint)
 	case answer.Decision == Allow, answer.Reason != nil, hint == "":

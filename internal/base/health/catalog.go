@@ -2,7 +2,7 @@ package health
 
 import "time"
 
-// This file is the catalog. Each kind also has a row in docs/operate/troubleshooting.md, which says
+// This file is the catalog. Each kind also has a row in docs/reference/problems.md, which says
 // when it is raised. Other code must not spell the names. Tests in internal check both rules.
 
 // The reasons why a node is not ready. An Error can also carry a kind of another group.
@@ -197,7 +197,7 @@ var (
 	})
 	SettingsDiffer = Configuration.declare(Kind{
 		Name: "SettingsDiffer",
-		Hint: "give the nodes the same value or ACL rules, and reload or restart the ones that you change; see docs/operate/nodes.md",
+		Hint: "give the nodes the same value or ACL rules, and reload or restart the ones that you change; see docs/rocketmq/nodes.md",
 	})
 )
 

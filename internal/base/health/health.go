@@ -16,7 +16,7 @@ import "errors"
 
 // Problem is a condition that needs an operator's attention. It lasts as long as its cause.
 type Problem struct {
-	Name     string `json:"name" doc:"A stable identifier for the kind of problem, such as GrowingLag. docs/operate/troubleshooting.md lists them."`
+	Name     string `json:"name" doc:"A stable identifier for the kind of problem, such as GrowingLag. docs/reference/problems.md lists them."`
 	Text     string `json:"text" doc:"What the node observed. The wording can change between versions."`
 	Response string `json:"response,omitempty" doc:"The beginning of an error response from a webhook's server. It may quote a payload, so only operators get it, in the API and in the console."`
 	Hint     string `json:"hint,omitempty" doc:"A suggested remedy."`

@@ -25,7 +25,7 @@ const (
 	rejected             // affects security and cannot be honored: the broker does not start
 )
 
-// directive is one row of the table. docs/start/from-mosquitto.md is generated from the rows.
+// directive is one row of the table. docs/migrate/mosquitto.md is generated from the rows.
 type directive struct {
 	names     []string // the first one is the current name
 	scope     scope

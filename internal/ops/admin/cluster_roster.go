@@ -13,7 +13,7 @@ import (
 // NodeState says whether a node runs, and whether it can be asked.
 type NodeState string
 
-// The values of NodeState. docs/operate/nodes.md explains them.
+// The values of NodeState. docs/rocketmq/nodes.md explains them.
 const (
 	NodeRunning  NodeState = "running"
 	NodeStopping NodeState = "stopping"

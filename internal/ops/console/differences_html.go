@@ -11,7 +11,7 @@ func differencesSection(c *admin.Comparison) node {
 	return el("section#differences", el("h2", "Differences between the nodes"),
 		either(len(c.Differences) > 0,
 			table("table.list", headings("Key", "Values", "Noticed"), each(c.Differences, differenceRow)),
-			remedy("p.empty", "The compared nodes agree. See docs/operate/nodes.md for the settings that they compare.")),
+			remedy("p.empty", "The compared nodes agree. See docs/rocketmq/nodes.md for the settings that they compare.")),
 		when(c.Note() != "", el("p.note", c.Note())))
 }
 

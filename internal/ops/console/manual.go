@@ -27,6 +27,9 @@ func (*Console) manual(r *http.Request) (page, error) {
 		return searchManual(words)
 	}
 	name := cmp.Or(r.PathValue("page"), "README.md")
+	if to, moved := docs.MovedTo(name); moved {
+		return nil, &redirect{"/docs/" + to}
+	}
 	source, err := docs.Pages.ReadFile(name)
 	if err != nil {
 		return nil, &admin.Error{Kind: admin.NotFound, Title: "Page not found", Detail: r.URL.Path, Hint: "see docs/README.md"}

@@ -65,13 +65,35 @@ func TestCitedPagesResolve(t *testing.T) {
 	})
 }
 
+// Messages of released binaries, sample files and bookmarks refer to the pages of every release.
+func TestReleasedPagesResolve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		released, err := os.ReadFile("testdata/released-pages.txt")
+		testutil.Must(t, err)
+		for name := range strings.FieldsSeq(string(released)) {
+			if status, _, _ := b.get("/docs/" + name); status != http.StatusOK {
+				t.Errorf("%s: status %d; add it to docs/moved.md", name, status)
+			}
+		}
+		for name, want := range map[string]string{
+			"security.md": "guides/authentication.md", "guides/security.md": "guides/authentication.md",
+			"rocketmq.md": "rocketmq/setup.md", "design/rocketmq.md": "design/rocketmq.md",
+		} {
+			if _, at, _ := b.get("/docs/" + name); at != "/docs/"+want {
+				t.Errorf("%s leads to %s, want %s", name, at, want)
+			}
+		}
+	})
+}
+
 func TestOnlyRemediesLinkToTheManual(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "docs/guides/quic.md" // as a client may call itself
 		b := openWith(t, false, func(o *admin.Options) {
 			o.Problems.Raise("", admin.Problem{
 				Name: "Example", Text: "the client " + name + " is stuck",
-				Hint: `docs/operate/console.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
+				Hint: `docs/operate/console.md explains <b>; allow "a\" ` + name + `" (docs/guides/revoking.md#bans), not ` + missingPage,
 			})
 		})
 		b.node.Connect(name)

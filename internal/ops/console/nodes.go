@@ -27,7 +27,7 @@ func (p *nodesPage) render(bool) content {
 		el("p.faint.total", t.Summary(), "."), clusterNotices(t), nodeTable(p.Nodes, true),
 		differencesSection(t.Comparison),
 		each(p.Nodes, nodeProblems),
-		remedy("p.foot", "See docs/operate/nodes.md for the states."),
+		remedy("p.foot", "See docs/rocketmq/nodes.md for the states."),
 	))}
 }
 

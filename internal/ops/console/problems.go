@@ -150,7 +150,7 @@ func (p *problem) render(isOperator bool) node {
 		el("div", el("p.statement", p.statement()), serverResponse(p.Response, isOperator),
 			el("p.faint", when(len(p.Nodes) > 0, el("span.origin", "On ", p.nodeNames(), ". ")),
 				when(p.Hint != "", remedy("span", fillIn(strings.TrimSuffix(p.Hint, "."), p.Subject.User)), ". "),
-				el("a", href("/docs/operate/troubleshooting.md#health-problems"), attr("title", p.Name), "Help"))),
+				el("a", href("/docs/reference/problems.md#health-problems"), attr("title", p.Name), "Help"))),
 		el("div.actions", when(isOperator, each(p.Remedy, remedyButton)), each(p.Details, (*action).render)))
 }
 

@@ -181,7 +181,7 @@ set ` + "`exporterAddress`" + `. It exposes no client IDs, user names or topics.
 | --- | --- | --- |
 | ` + "`/metrics`" + ` | Prometheus | The metrics below, in the Prometheus text format. |
 | ` + "`/healthz`" + `, ` + "`/-/healthy`" + ` | liveness probes | 200, or 503 with the reason if the store has failed and the process should be restarted. |
-| ` + "`/readyz`" + ` | readiness probes and load balancers of a [cluster](../operate/operations.md#health-checks-from-other-machines) | 200 if every listener accepts clients and the store accepts messages. Any lines after ` + "`ok`" + ` are warnings about RocketMQ that do not stop the node from serving clients. 503 with the reason during startup and shutdown, while the node waits for RocketMQ, at ` + "`maxConn`" + ` connections, while the disk is full, and while RocketMQ is not accepting messages. |
+| ` + "`/readyz`" + ` | readiness probes and load balancers of a [cluster](../operate/running.md#health-checks-from-other-machines) | 200 if every listener accepts clients and the store accepts messages. Any lines after ` + "`ok`" + ` are warnings about RocketMQ that do not stop the node from serving clients. 503 with the reason during startup and shutdown, while the node waits for RocketMQ, at ` + "`maxConn`" + ` connections, while the disk is full, and while RocketMQ is not accepting messages. |
 
 To scrape it from a Prometheus on the same machine:
 
@@ -216,7 +216,7 @@ collection, goroutines, CPU time and open files.
 metrics, and alerting rules for Prometheus. Import the dashboard into Grafana, and list the rules
 file under ` + "`rule_files`" + `. The Helm chart includes the same rules (` + "`prometheusRule.enabled`" + `).
 
-` + "`RocketmqttProblem`" + ` covers each [problem](../operate/troubleshooting.md#health-problems) that has no
+` + "`RocketmqttProblem`" + ` covers each [problem](../reference/problems.md#health-problems) that has no
 alert of its own. It fires after five minutes, and ignores gaps of up to two minutes. Route or
 silence it by its label ` + "`name`" + `. Its severity is critical if the node is stuck, is not ready or has
 an invalid certificate.

@@ -27,7 +27,7 @@ func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	return startStore(t, f, o)
 }
 
-// On a real broker, three configurations behave as the code and docs/guides/rocketmq.md assume:
+// On a real broker, three configurations behave as the code and docs/rocketmq/storage.md assume:
 // buffering messages in the broker's own memory, a SYNC_MASTER that does not wait for a slave, and
 // an LMQ quota.
 func TestSettingsOfARealBroker(t *testing.T) {

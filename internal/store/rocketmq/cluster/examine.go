@@ -93,7 +93,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 		return []Finding{
 			{
 				LevelWarning, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err),
-				"it responds, but the account lacks a permission; see docs/guides/rocketmq.md",
+				"it responds, but the account lacks a permission; see docs/rocketmq/setup.md",
 			},
 		}
 	default:
@@ -130,7 +130,7 @@ func examineDurability(name string, k brokerDurability) []Finding {
 		return []Finding{
 			{
 				LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting),
-				"docs/guides/rocketmq.md lists the durability of each setting",
+				"docs/rocketmq/storage.md lists the durability of each setting",
 			},
 		}
 	case k.level == durabilityPageCache:

@@ -27,7 +27,7 @@ func (r *Retirer) checkScheduled(ctx context.Context, b *cluster.Broker) (Status
 	}
 
 	var details []string
-	hint := "make sure that they are all due or committed (see docs/operate/brokers.md), and then repeat this with --ignore-scheduled"
+	hint := "make sure that they are all due or committed (see docs/rocketmq/brokers.md), and then repeat this with --ignore-scheduled"
 	if len(held) > 0 {
 		details = append(details, b.Name+" holds "+strings.Join(held, " and "))
 		hint = "repeat this when they are due or committed, or give them up with --ignore-scheduled"
