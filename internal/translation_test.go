@@ -28,8 +28,7 @@ func TestChineseReadme(t *testing.T) {
 		return text
 	}
 	chinese, readme, java := read("README.zh-CN.md"), read("README.md"), read("docs/migrate/java.md")
-	english := between(readme, "## Quick start", "<!-- test -->") + between(readme, "## A cluster on RocketMQ", "\n## ") +
-		between(java, "## Migration steps", "\n## ")
+	english := between(readme, "## Quick start", "## When to choose it") + between(java, "## Migration steps", "\n## ")
 	if got, want := fencedBlock.FindAllString(chinese, -1), fencedBlock.FindAllString(english, -1); !slices.Equal(got, want) {
 		t.Errorf("got the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

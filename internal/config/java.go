@@ -72,6 +72,6 @@ func (l *loader) reportGeneralDifferences() {
 			l.withSource("enableMetaModule"))
 	}
 	l.addDifference(
-		"the conf files are read at startup, and SIGHUP reloads certificates and logLevel; " +
+		"the conf files are read at startup, and SIGHUP reloads only some keys; " +
 			"the Java proxy checks them for changes every 3 s")
 }

@@ -37,6 +37,22 @@ func TestReadme(t *testing.T) {
 	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool {
 		return strings.Contains(client.String(), doc.printed+"\n")
 	})
+	serve.signal(syscall.SIGINT)
+	testutil.Eventually(t, "the broker's exit", serve.hasExited)
+	secureAsInReadme(t, env)
+}
+
+// secureAsInReadme runs the commands for init, and reads the quick start's message with the CA file
+// and the password that they print.
+func secureAsInReadme(t *testing.T, env []string) {
+	t.Helper()
+	script, port := strings.ReplaceAll(findIn(t, "README.md", codeBlock("init"))[0], "~", t.TempDir()), porttest.Port(t)
+	env = append(env, "ROCKETMQTT_BIND_ADDRESS=127.0.0.1", "ROCKETMQTT_MQTT_TLS_PORT="+port, "ROCKETMQTT_MQTT_WSS_PORT=off")
+	serve := startShell(t, script, env...)
+	testutil.Eventually(t, "msg=ready from "+script, func() bool { return strings.Contains(serve.String(), "msg=ready") })
+	login := regexp.MustCompile(`--cafile \S+ -u app -P \S+`).FindString(serve.String())
+	client := startShell(t, "go run ./cmd/rocketmqtt sub -h 127.0.0.1 -t 'hello/#' --from 1h -p "+port+" "+login, env...)
+	testutil.Eventually(t, "the message over TLS", func() bool { return strings.Contains(client.String(), "first message\n") })
 }
 
 // example is a command that starts a broker, the pub and sub commands after it, and their output.
