@@ -176,7 +176,7 @@ func (l *loader) checkACLHook() {
 func (l *loader) warnUnknownPlaceholders(key string, headers []string, isLogin bool) {
 	for i, h := range headers {
 		if hook.HasUnknownPlaceholder(h, isLogin) {
-			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/reference/hooks.md for the supported ones",
+			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/reference/hooks.md",
 				l.withSource(key), i+1)
 		}
 	}

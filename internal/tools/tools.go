@@ -3,8 +3,8 @@
 //
 // Each tool has two dialects. Under the name of a mosquitto tool, it behaves like that tool in
 // mosquitto 2.0. As a subcommand of rocketmqtt, it accepts the same options and some more, but has
-// its own defaults and exit statuses. docs/migrate/mosquitto-tools.md lists the differences, and the code
-// selects between them with Env.Mosquitto.
+// its own defaults and exit statuses. docs/migrate/mosquitto-tools.md lists the differences, and
+// the code selects between them with Env.Mosquitto.
 package tools
 
 import (

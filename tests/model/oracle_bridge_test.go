@@ -136,7 +136,8 @@ func (o *oracle) bridgeDisturbed(during span) bool {
 		slices.ContainsFunc(o.sites, func(s *site) bool { return o.impaired(s, during) })
 }
 
-// mayResend reports whether docs/reference/guarantees.md allows the bridge to forward a message again.
+// mayResend reports whether docs/reference/guarantees.md allows the bridge to forward a message
+// again.
 func (o *oracle) mayResend(first *delivery) bool {
 	m := first.message
 	// The acknowledgment may wait behind a large message, or be lost.

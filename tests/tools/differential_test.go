@@ -20,8 +20,8 @@ type testCase struct {
 	line, stdin string
 	files       map[string]string
 	script
-	// differs names the difference in docs/migrate/mosquitto-tools.md that keeps the subcommand from
-	// being compared.
+	// differs names the difference in docs/migrate/mosquitto-tools.md that keeps the subcommand
+	// from being compared.
 	differs string
 	// unsupported is a part of the error with which both of our variants refuse the case.
 	unsupported string

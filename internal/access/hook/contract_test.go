@@ -348,8 +348,8 @@ func TestPermissionsInAResponse(t *testing.T) {
 	}
 }
 
-// isListedAllow reports whether docs/reference/hooks.md lists r as an allow in the given protocol. It
-// shares no code with the decoders.
+// isListedAllow reports whether docs/reference/hooks.md lists r as an allow in the given protocol.
+// It shares no code with the decoders.
 func isListedAllow(preset, answer string, r reply) bool {
 	text := strings.TrimSpace(strings.TrimPrefix(r.body, "\ufeff"))
 	lower := strings.ToLower(text)

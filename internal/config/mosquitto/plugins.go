@@ -72,8 +72,8 @@ func (t *translator) applyPlugins() {
 			t.fail(p.head, "plugins are not supported; replace this one with password_file and acl_file, or, for its HTTP backend, "+
 				"with --set httpPreset=go-auth (see docs/guides/hooks.md)")
 		default:
-			t.fail(p.head, "plugins are not supported, and this one may affect security; see docs/guides/authentication.md for the built-in "+
-				"authentication methods")
+			t.fail(p.head, "plugins are not supported, and this one may affect security; see docs/guides/authentication.md for the "+
+				"built-in authentication methods")
 		}
 	}
 }

@@ -23,7 +23,8 @@ func brokerConf(version, more string) string {
 	return conf + strings.ReplaceAll(more, " ", "\n") // The last value of a key wins.
 }
 
-// Each combination of broker settings yields the durability that docs/rocketmq/storage.md documents.
+// Each combination of broker settings yields the durability that docs/rocketmq/storage.md
+// documents.
 func TestDurability(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const (
