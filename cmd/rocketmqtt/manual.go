@@ -3,6 +3,8 @@ package main
 import (
 	"io"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/manual"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
@@ -15,6 +17,14 @@ func printFromModel(stdout, stderr io.Writer, generate func(*manual.Command) (st
 	if err != nil {
 		return reportError(stderr, err)
 	}
+	text, err := generate(describeCommands(parser))
+	if err == nil {
+		_, err = io.WriteString(stdout, text)
+	}
+	return reportError(stderr, err)
+}
+
+func describeCommands(parser *kong.Kong) *manual.Command {
 	model := manual.FromKong(parser.Model.Node)
 	for _, name := range []string{"pub", "sub", "passwd"} { // these parse their own flags
 		c := model.Find(name)
@@ -27,11 +37,7 @@ func printFromModel(stdout, stderr io.Writer, generate func(*manual.Command) (st
 	// -h is the host in some commands
 	model.Flags = []manual.Option{{Names: []string{"--help"}, Help: "Show help."}}
 	model.Default.Flags = append(model.Default.Flags, manual.Option{Names: []string{"--version"}, Help: "Print the version."})
-	text, err := generate(model)
-	if err == nil {
-		_, err = io.WriteString(stdout, text)
-	}
-	return reportError(stderr, err)
+	return model
 }
 
 type completionCommand struct {
