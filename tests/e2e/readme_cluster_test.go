@@ -129,6 +129,7 @@ func (c *readmeCluster) crossNodes() {
 			c.t.Fatalf("the cluster did not print %q", line)
 		}
 	}
+	warmBuildCache(c.t)
 	client := startShell(c.t, commands)
 	testutil.Eventually(c.t, doc.printed, func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
 }

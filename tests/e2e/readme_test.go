@@ -22,11 +22,7 @@ const repository = "../.."
 // shows. The test overrides the ports and the data directory through the environment.
 func TestReadme(t *testing.T) {
 	doc := readExample(t, "serve")
-	// Warm the build cache, because compiling for go run can take minutes on a busy machine.
-	build := exec.CommandContext(t.Context(), "go", "-C", repository, "run", "./cmd/rocketmqtt", "--version")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	warmBuildCache(t)
 	env := []string{
 		"ROCKETMQTT_MQTT_PORT=" + porttest.Port(t), "ROCKETMQTT_MQTT_WS_PORT=" + porttest.Port(t), "ROCKETMQTT_EXPORTER_PORT=off",
 		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
@@ -53,6 +49,15 @@ func secureAsInReadme(t *testing.T, env []string) {
 	login := regexp.MustCompile(`--cafile \S+ -u app -P \S+`).FindString(serve.String())
 	client := startShell(t, "go run ./cmd/rocketmqtt sub -h 127.0.0.1 -t 'hello/#' --from 1h -p "+port+" "+login, env...)
 	testutil.Eventually(t, "the message over TLS", func() bool { return strings.Contains(client.String(), "first message\n") })
+}
+
+// warmBuildCache compiles what "go run" needs, which can take longer than a test waits for output.
+func warmBuildCache(t *testing.T) {
+	t.Helper()
+	build := exec.CommandContext(t.Context(), "go", "-C", repository, "run", "./cmd/rocketmqtt", "--version")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 }
 
 // example is a command that starts a broker, the pub and sub commands after it, and their output.
