@@ -63,7 +63,8 @@ func findUnknownWord(c *manual.Command, line string) string {
 	}
 	for _, word := range words {
 		name, _, _ := strings.Cut(word, "=")
-		if strings.HasPrefix(name, "--") && !slices.ContainsFunc(flags, func(f manual.Option) bool { return slices.Contains(f.Names, name) }) {
+		known := slices.ContainsFunc(flags, func(f manual.Option) bool { return slices.Contains(f.Names, name) })
+		if strings.HasPrefix(name, "--") && !known {
 			return name
 		}
 	}
