@@ -4,7 +4,9 @@ package e2e
 
 import (
 	"fmt"
+	"net/http/httptrace"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,8 +19,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// All requests begin at once, each on its own connection, and share one response topic. The node
-// needs its own process, or the callers' goroutines would starve its first password check.
+// The requests come in a burst, each on its own connection, and share one response topic. The
+// node needs its own process, or the callers' goroutines would starve its first password check.
 func TestThousandsOfRequestsWait(t *testing.T) {
 	const requests, password = 5000, "a password"
 	console := porttest.Addr(t)
@@ -30,10 +32,17 @@ func TestThousandsOfRequestsWait(t *testing.T) {
 	defer backend.Close()
 	backend.Timeout = 5 * time.Minute
 	began, results := time.Now(), make(chan error, requests)
+	// The node may evict a connection that is silent for 2 s. With thousands of runnable
+	// goroutines, this process can take that long to write a request after it has connected.
+	unsent := make(chan struct{}, 128)
 	for i := range requests {
+		unsent <- struct{}{}
 		go func() {
+			sent := sync.OnceFunc(func() { <-unsent })
+			defer sent()
+			ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { sent() }})
 			var reply admin.Reply
-			err := backend.Post(t.Context(), "/request", map[string]any{"topic": "cmd", "payload": fmt.Sprint(i), "timeout": 300}, &reply)
+			err := backend.Post(ctx, "/request", map[string]any{"topic": "cmd", "payload": fmt.Sprint(i), "timeout": 300}, &reply)
 			if err == nil && reply.Payload != fmt.Sprint(i) {
 				err = fmt.Errorf("request %d got the reply %q", i, reply.Payload)
 			}
