@@ -64,6 +64,7 @@ func followDoctor(t *testing.T, h *rocketmqtest.Hosted, set []string) {
 	}
 	await("does not accept the account", 1, "rocketmqSecretKey=wrong")
 	await("has to be created", 6)
+	await("users cannot be stored", 1)
 	t.Log(report)
 	for _, m := range regexp.MustCompile(`-t (\S+) -r (\d+)`).FindAllStringSubmatch(report, -1) {
 		queues, _ := strconv.Atoi(m[2])
@@ -71,6 +72,7 @@ func followDoctor(t *testing.T, h *rocketmqtest.Hosted, set []string) {
 	}
 	await("group inst1%GID_mqtt has to be created", 1)
 	await("has to be created", 1)
+	await("users cannot be stored", 0)
 	h.CreateGroup(t, regexp.MustCompile(`-g (\S+)`).FindStringSubmatch(report)[1])
 	await("@proxy: responds", 2)
 }

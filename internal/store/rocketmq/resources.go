@@ -11,7 +11,7 @@ import (
 func (o *Options) Resources() cluster.Resources {
 	r := cluster.Resources{
 		Cluster: o.Cluster, Queues: map[string]int32{}, Registry: o.Prefix.Registry(), Channel: o.Prefix.Nodes(),
-		Group: cmp.Or(o.Group, cluster.PullGroup),
+		Users: o.Prefix.Users(), Group: cmp.Or(o.Group, cluster.PullGroup),
 	}
 	for _, topic := range o.requiredTopics() {
 		r.Queues[topic] = o.queuesOf(topic)

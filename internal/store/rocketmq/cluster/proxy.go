@@ -59,6 +59,7 @@ type Resources struct {
 	Queues   map[string]int32 // per broker, by topic
 	Registry string           // the topic that every broker needs
 	Channel  string           // the optional topic between the nodes, which is not in Queues
+	Users    string           // the optional topic of the stored users, which is not in Queues
 	Group    string
 }
 
@@ -98,13 +99,17 @@ func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) 
 	found := []Finding{{LevelWarning, "the proxy hides the brokers' flush mode, retention time and clocks", proxyHint}}
 	for _, topic := range missing {
 		name := client.FullName(topic)
-		queues := need.Queues[topic]
-		found = append(found, Finding{
-			LevelError, "topic " + name + " has to be created",
-			fmt.Sprintf("mqadmin updateTopic %s -t %s -r %d -w %[3]d -a +message.type=NORMAL", where, name, queues),
-		})
+		found = append(found, Finding{LevelError, "topic " + name + " has to be created", createTopicCommand(where, name, need.Queues[topic])})
+	}
+	if _, err := client.Route(ctx, need.Users); errors.Is(err, remoting.ErrTopicNotExist) {
+		name := client.FullName(need.Users)
+		found = append(found, Finding{LevelWarning, "users cannot be stored without the topic " + name, createTopicCommand(where, name, 1)})
 	}
 	return append(found, examinePulls(ctx, client, topicOn, need.Group, where)...)
+}
+
+func createTopicCommand(where, topic string, queues int32) string {
+	return fmt.Sprintf("mqadmin updateTopic %s -t %s -r %d -w %[3]d -a +message.type=NORMAL", where, topic, queues)
 }
 
 // examinePulls checks that the group can read from each broker.
