@@ -311,8 +311,8 @@ func catchUp() []family {
 		single(counter, "catch_up_waits_total", func(s *Sources) int64 { return s.Sessions.BudgetWaits.Load() },
 			"Number of times a session had to delay a large message because maxCatchUpBytes was reached."),
 		single(counter, "missed_offsets_total", func(s *Sources) int64 { return s.Sessions.Dropped.Count(drop.Deleted) },
-			"Number of log records that were deleted before a session read them, including records of other topics. "+
-				"If this grows, either clients are staying offline for longer than retentionTime (on RocketMQ, "+
+			"Number of log records that were deleted or damaged before a session read them, including records of other topics. "+
+				"If this grows without damage, either clients are staying offline for longer than retentionTime (on RocketMQ, "+
 				"the brokers' fileReservedTime), or retentionBytes is too small."),
 	}
 }
