@@ -102,8 +102,8 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 			"Whether the bridge unsubscribes from the remote topics that it no longer needs. Without this, it cannot check "+
 				"whether a retained message was deleted on the remote broker during an outage.", mustAgree),
 		field(s, "remoteIsRocketmqtt", "false", bools(), func(b *Bridge) *bool { return &b.RemoteIsRocketmqtt },
-			"Whether all addresses lead to rocketmqtt 0.4 or later, which the bridge can ask where its backlog ends. With MQTT 5, "+
-				"the bridge recognizes version 0.6 and later by itself.", mustAgree),
+			"Whether all addresses lead to rocketmqtt, which the bridge can ask where its backlog ends. With MQTT 5, "+
+				"the bridge recognizes the current version by itself.", mustAgree),
 	}
 }
 

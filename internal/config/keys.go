@@ -351,8 +351,8 @@ func clusterKeys() []Key {
 			"How long a CONNECT waits for the session's previous node to hand it off. "+
 				"After that, the session is taken over by force, and QoS 1 messages may be redelivered.", mustAgree),
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
-			"Set to true to let an upgrade from version 0.2 or earlier continue although some sessions cannot be recovered. "+
-				"The node otherwise names those sessions and exits. No other upgrade needs it."),
+			"Set to true to let an upgrade continue although some sessions cannot be recovered. The node otherwise names those "+
+				"sessions and exits. The changelog says which upgrade can need it."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
 			"Decides what happens when a broker stores a message with less durability than it is configured for "+
 				"(FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). "+
