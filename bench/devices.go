@@ -34,7 +34,7 @@ func deviceScenarios() []scenario {
 		backendScenario("backend-128", "128 bytes", payload),
 	}
 	for i := range all {
-		all[i].unit, all[i].latency = perSecond, true
+		all[i].unit = perSecond
 	}
 	return all
 }

@@ -2,7 +2,7 @@
 // local machine. It also compares rocketmqtt on RocketMQ with a bare RocketMQ client. It writes the
 // results to RESULTS.md and results.csv.
 //
-//	go run .                           all scenarios, about 40 minutes
+//	go run .                           all scenarios, about 45 minutes
 //	go run . -quick                    a rough 4-minute run, to standard output
 //	go run . -run rocketmq             scenarios whose name contains "rocketmq"
 //	go run . -grow                     capacity measurements, to CAPACITY.md

@@ -32,9 +32,12 @@ func TestCompare(t *testing.T) {
 	}
 	text := string(b)
 	row := regexp.MustCompile(
-		`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| - \| [\d.,-]+ \| none \|$`)
+		`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| - \|$`)
 	if n := len(row.FindAllString(text, -1)); n != 3 {
 		t.Errorf("got %d rocketmqtt rows, want one per QoS:\n%s", n, text)
+	}
+	if strings.Contains(text, "Faults of") {
+		t.Errorf("faults in:\n%s", text)
 	}
 	if n := strings.Count(text, "\n| rocketmqtt async | "); n != 3 {
 		t.Errorf("got %d async rows, want one in the broker list and one each for QoS 1 and 2:\n%s", n, text)
@@ -129,6 +132,11 @@ func TestTable(t *testing.T) {
 	}
 	if f := faultsOf(rounds); f.Duplicates != 3 {
 		t.Errorf("%+v", f)
+	}
+	var text strings.Builder
+	writeScenario(&text, tab, s)
+	if !strings.Contains(text.String(), "\n- Faults of rocketmqtt: 3 duplicated\n") {
+		t.Errorf("the faults are missing from:\n%s", &text)
 	}
 	tab.note(s, "x")
 	tab.note(s, "x")

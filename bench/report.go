@@ -74,7 +74,7 @@ How to read the tables:
   were scheduled onto a core.
 - A measurement is repeated if the hypervisor steals more than a tenth of the machine's CPU time. If
   all attempts are disturbed, the least disturbed one is kept, with a note below its table.
-- *faults* counts lost, duplicated, reordered and invalid deliveries over all rounds, detected
-  through sequence numbers and checksums in the payloads. A refused or unanswered CONNECT counts as a
-  missing acknowledgment, and a wrong Session Present flag counts as invalid.
+- Any *faults* are listed below a table. They are the lost, duplicated, reordered and invalid
+  deliveries of all rounds, detected through sequence numbers and checksums in the payloads. A refused
+  or unanswered CONNECT counts as a missing acknowledgment, and a wrong Session Present flag counts as invalid.
 `

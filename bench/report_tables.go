@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,12 +68,22 @@ func writeScenario(b *strings.Builder, t *table, s scenario) {
 			"a loop that appends 1 MiB and syncs it wrote %s MB/s (%s to %s).\n",
 			number(stored/1e6), percent(stored/disk.Median), number(disk.Median/1e6), number(disk.Min/1e6), number(disk.Max/1e6))
 	}
-	for i, n := range t.notes[s.name] {
+	for i, n := range append(t.faultNotes(s), t.notes[s.name]...) {
 		if i == 0 {
 			b.WriteString("\n")
 		}
 		fmt.Fprintf(b, "- %s\n", n)
 	}
+}
+
+// faultNotes returns a line for each broker that had faults in the scenario.
+func (t *table) faultNotes(s scenario) (notes []string) {
+	for _, k := range t.kinds {
+		if text := faultText(faultsOf(t.outcomes[s.name][k.Name])); text != "" {
+			notes = append(notes, "Faults of "+k.Name+":"+text)
+		}
+	}
+	return notes
 }
 
 // scenarioRow returns the column names of a scenario's table, and the cells for one broker.
@@ -95,19 +104,14 @@ func (t *table) scenarioRow(s scenario, broker string) (names, cells []string) {
 		add("ratio", ratio)
 	}
 
-	if s.extra == nil && s.unit != kib { // the other results are already CPU time or memory
-		add("CPU µs", numberOrDash(summarize(rounds, perMsg).Median))
-	}
 	if t.onRocketMQ {
+		add("CPU µs", numberOrDash(summarize(rounds, perMsg).Median))
 		add("RocketMQ CPU µs", numberOrDash(summarize(rounds, rocketmqMsg).Median))
 	}
 	if s.latency && !s.ackOnly {
 		add("delivery p50 / p99 µs", latencyCell(rounds, latencyOf))
 	} else if s.latency {
 		add("ack p50 / p99 µs", latencyCell(rounds, ackOf))
-	}
-	if s.atRest == nil {
-		add("faults", cmp.Or(strings.TrimSpace(faultText(faultsOf(rounds))), "none"))
 	}
 	return names, cells
 }

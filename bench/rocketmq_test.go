@@ -44,7 +44,7 @@ func TestRocketMQ(t *testing.T) {
 		}
 	}
 	for line := range strings.Lines(text) {
-		if strings.HasPrefix(line, "| "+peer.Ours) && regexp.MustCompile(`lost|duplicated|out of order|invalid \|`).MatchString(line) {
+		if strings.HasPrefix(line, "- Faults of "+peer.Ours) && regexp.MustCompile(`lost|duplicated|out of order|invalid`).MatchString(line) {
 			t.Errorf("faults: %s", line)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -10,8 +11,11 @@ import (
 func TestCostPerEvent(t *testing.T) {
 	idle := sample{took: 10 * time.Second, costs: []float64{160, 0, 1000, 50}}
 	s := sample{events: 100, took: 2 * time.Second, costs: []float64{322, 200, 123_660, 5}}
-	r := row{target: onRocketMQ, what: "event", values: s.perEvent(idle.perSecond())}
-	if got, want := r.String(), "| rocketmq | event | 2.9 | 2 | 1,235 | 0 |"; got != want {
+	var costs []string
+	for _, cost := range s.perEvent(idle.perSecond()) {
+		costs = append(costs, rounded(cost))
+	}
+	if got, want := strings.Join(costs, " "), "2.9 2 1,235 0"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

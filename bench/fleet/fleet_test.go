@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,11 +22,13 @@ func TestScenarios(t *testing.T) {
 		run(options{targets: strings.Join(allTargets, ","), out: out, dir: dir, module: "..", divide: 200, duration: time.Second}))
 	b, err := os.ReadFile(out)
 	testutil.Must(t, err)
-	sections := strings.Split(string(b), "\n## ")[1:]
-	for i, s := range scenarios() {
+	raw, err := os.ReadFile(filepath.Join(filepath.Dir(out), "fleet.csv"))
+	testutil.Must(t, err)
+	for _, s := range scenarios() {
 		for _, target := range s.targets {
-			if rows := strings.Count(sections[i], "\n| "+target+" | "); rows < len(s.sizes) {
-				t.Errorf("%s has %d rows for %s:\n%s", s.name, rows, target, sections[i])
+			record := regexp.MustCompile(`(?m)^` + s.name + "," + target + ",.*," + s.columns[0] + `,[\d.]+$`)
+			if n := len(record.FindAll(raw, -1)); n < len(s.sizes) {
+				t.Errorf("%s has %d measurements for %s:\n%s", s.name, n, target, b)
 			}
 		}
 	}

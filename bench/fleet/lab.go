@@ -51,7 +51,8 @@ func (b *bench) close() (err error) {
 // which every wait returns immediately and no more rows are recorded.
 type lab struct {
 	*bench
-	target string
+	scenario *scenario
+	target   string
 	// first-level topic; each run has its own, so that runs can share a RocketMQ cluster
 	first  string
 	nodes  []*peer.Process
@@ -70,7 +71,7 @@ func (b *bench) runScenario(s *scenario, target string, size int) (rows []row, e
 		}
 	}
 	b.runs++
-	l := &lab{bench: b, target: target, first: fmt.Sprint("fleet", b.runs)}
+	l := &lab{bench: b, scenario: s, target: target, first: fmt.Sprint("fleet", b.runs)}
 	l.ctx, l.fail = context.WithCancelCause(context.Background())
 	s.run(l, size)
 	err = context.Cause(l.ctx)

@@ -50,6 +50,7 @@ func (l *lab) onePerSecond(publishers int, subscribe func(n *peer.Process, recei
 
 var pointToPoint = scenario{
 	name: "p2p", title: "Open MQTT Benchmark Suite: point to point", per: "message", targets: allTargets, sizes: []int{900, 9000},
+	columns: []string{colCPU, colP99},
 	about: "Each publisher sends one 16-byte message per second to its own topic, which has one subscriber. The\n" +
 		"suite specifies 50,000 pairs, but a limit of 20,000 open files allows only 9,000.",
 	run: func(l *lab, pairs int) {
@@ -63,6 +64,7 @@ var pointToPoint = scenario{
 
 var fanIn = scenario{
 	name: "fanin", title: "Open MQTT Benchmark Suite: shared fan-in", per: "message", targets: allTargets, sizes: []int{1800, 18_000},
+	columns: []string{colCPU, colP99},
 	about: "Each publisher sends one 16-byte message per second to its own topic. One shared subscription with\n" +
 		"one member per 100 publishers receives all messages. The suite specifies 50,000 publishers.",
 	run: func(l *lab, publishers int) {
@@ -76,6 +78,7 @@ var fanIn = scenario{
 
 var fullLoad = scenario{
 	name: "full", title: "The cost of the index at full load", per: "message", targets: ourTargets, sizes: []int{4, 1_000_000},
+	columns: []string{colCPU},
 	about: "Four publishers send as fast as they can to four subscribers, on one node with the topic index and on one with\n" +
 		"`maxIndexBytes=0`. The nodes alternate, six turns each, so that both run under the same conditions. The cost of\n" +
 		"a turn includes the index merges that it triggers. Afterwards, " +
@@ -180,6 +183,7 @@ func (s *loadedNode) report(l *lab) {
 
 var scaleOut = scenario{
 	name: "nodes", title: "Scaling out with a fixed fleet", per: "second", targets: []string{onRocketMQ}, sizes: []int{1, 3, 10},
+	columns: []string{colCPU, colRocketMQCPU, colRead, colP99},
 	about: "The same load is spread over a growing number of nodes, to check the model in [sizing.md](../docs/rocketmq/sizing.md):\n" +
 		"2,000 telemetry messages per second from 1,000 devices, 20 commands per second, and 50 reconnects per\n" +
 		"second. No client subscribes to the telemetry. The latency column shows command delivery, or CONNACK for reconnects.",

@@ -1,5 +1,5 @@
 // Command fleet measures the cost of serving device fleets, in which each device has its own topics
-// and devices sleep, reconnect together or lose their node. It writes FLEET.md.
+// and devices sleep, reconnect together or lose their node. It writes FLEET.md and fleet.csv.
 //
 //	go run ./fleet                      all scenarios, about 50 minutes
 //	go run ./fleet -run sleep -out -    matching scenarios, to standard output
@@ -23,7 +23,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/prose"
 )
 
 type options struct {
@@ -63,7 +62,7 @@ type scenario struct {
 	targets []string
 	sizes   []int
 	run     func(l *lab, size int)
-	// If columns is set, it replaces the usual columns, and each row has a value for each.
+	// the figures that the report's table shows
 	columns []string
 }
 
@@ -89,8 +88,7 @@ func run(o options) (err error) {
 	if err := b.build(); err != nil {
 		return err
 	}
-	var report strings.Builder
-	b.writeHeader(&report)
+	var results report
 	var failures error
 	for _, s := range scenarios() {
 		if !pattern.MatchString(s.name) {
@@ -105,14 +103,9 @@ func run(o options) (err error) {
 				}
 			}
 		}
-		writeTable(&report, &s, rows)
+		results.add(&s, rows)
 	}
-	if o.out == "-" {
-		_, err = os.Stdout.WriteString(prose.Wrap(report.String()))
-	} else {
-		err = os.WriteFile(o.out, []byte(prose.Wrap(report.String())), 0o600)
-	}
-	return errors.Join(failures, err)
+	return errors.Join(failures, results.save(o.out, b.header()))
 }
 
 func (b *bench) build() error {

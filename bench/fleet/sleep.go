@@ -82,7 +82,8 @@ func (l *lab) leaveAll(clients []*client) {
 
 var sleeping = scenario{
 	name: "sleep", title: "Sleeping devices return one by one", per: "device", targets: allTargets,
-	sizes: []int{100_000, 1_000_000, 10_000_000},
+	columns: []string{colCPU, colP99},
+	sizes:   []int{100_000, 1_000_000, 10_000_000},
 	about: "10,000 devices send telemetry under the same first-level topic that carries their commands. For each\n" +
 		"kind of filter, 1,000 of them connect in turn, receive their one command and disconnect. Latency\n" +
 		"is measured from the start of the connection.",
@@ -121,6 +122,7 @@ var sleeping = scenario{
 
 var returning = scenario{
 	name: "return", title: "Sleeping devices return at once", per: "device", targets: allTargets, sizes: []int{1000, 10_000},
+	columns: []string{colSeconds, colCPU},
 	about: "The devices use all four kinds of filter. While they slept, 200 unrelated messages per device were published.\n" +
 		"The run ends when the last device has received its command, and latency is measured from CONNACK.\n" +
 		"The case without an index uses a new node on RocketMQ, and a restart with the index deleted in standalone mode.",
@@ -184,7 +186,8 @@ func (l *lab) withoutIndex(n *peer.Process) *peer.Process {
 
 var storm = scenario{
 	name: "storm", title: "Reconnect storm", per: "device", targets: allTargets, sizes: []int{1000, 10_000},
-	about: "All devices lose their connections and resume their sessions at once. Latency is the time until CONNACK.",
+	columns: []string{colSeconds, colCPU},
+	about:   "All devices lose their connections and resume their sessions at once. Latency is the time until CONNACK.",
 	run: func(l *lab, devices int) {
 		f, n := &fleet{l, l.scaled(devices)}, l.startNode()
 		if n == nil {
@@ -216,6 +219,7 @@ func (f *fleet) connectAll(n *peer.Process) []*client {
 
 var nodeLoss = scenario{
 	name: "loss", title: "Loss of a node", per: "device", targets: ourTargets, sizes: []int{1000, 10_000},
+	columns: []string{colSeconds, colCPU},
 	about: "The node that serves all devices is killed with `kill -9`. For each device, three telemetry messages and one command are\n" +
 		"published, and then all devices connect at once: to a second node on RocketMQ, and to the restarted\n" +
 		"node in standalone mode. Latency is measured from CONNACK to the arrival of the command.",
@@ -263,6 +267,7 @@ var nodeLoss = scenario{
 
 var firmware = scenario{
 	name: "firmware", title: "Firmware for returning devices", per: "device", targets: allTargets, sizes: []int{200, 2000},
+	columns: []string{colSeconds, colMemory},
 	about: "One 4 MiB message (64 KiB smaller on RocketMQ, to fit its size limit) is pending for all devices, followed in the log by\n" +
 		"200,000 other messages. rocketmqtt is restarted, so that it has to read the message from its log. The devices\n" +
 		"connect at once and read nothing for 5 s. Latency is measured from CONNACK to the last byte.",
