@@ -247,18 +247,38 @@ func render(rows []row) string {
 		}
 		fmt.Fprintf(&b, "| MQTT %s | %d | %d | %d | %d |\n", v, n[""], n["tested"], n["client"], n["none"])
 	}
-	version := ""
-	for _, r := range rows {
-		if r.version != version {
-			version = r.version
-			fmt.Fprintf(&b, "\n## MQTT %s\n\n| Statement | Applies to | Summary | Tested by |\n| --- | --- | --- | --- |\n", version)
-		}
-		fmt.Fprintf(&b, "| MQTT-%s | %s | %s | %s |\n", r.id, r.appliesTo, r.text, r.tests)
-	}
+	writeStatements(&b, rows)
 	b.WriteString("\n## Not run on RocketMQ\n\n| Test | Reason |\n| --- | --- |\n")
 	reasons := skippedOnRocketMQ()
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
 		fmt.Fprintf(&b, "| %s | %s |\n", name, reasons[name])
 	}
 	return b.String()
+}
+
+// writeStatements writes a table for each version. A statement that has the same summary and tests
+// in both versions appears once, in a table of its own.
+func writeStatements(b *strings.Builder, rows []row) {
+	const both = "Both versions"
+	tables, paired := map[string]string{}, map[row]bool{}
+	for _, r := range rows {
+		if paired[r] {
+			continue
+		}
+		title, ids := "MQTT "+r.version, "MQTT-"+r.id
+		i := slices.IndexFunc(rows, func(o row) bool {
+			return o.version > r.version && !paired[o] && o.appliesTo == r.appliesTo && o.text == r.text && o.tests == r.tests
+		})
+		if i >= 0 {
+			paired[rows[i]] = true
+			title, ids = both, ids+" | MQTT-"+rows[i].id
+		}
+		tables[title] += fmt.Sprintf("| %s | %s | %s | %s |\n", ids, r.appliesTo, r.text, r.tests)
+	}
+
+	const columns = " | Applies to | Summary | Tested by |\n| --- | --- | --- | --- |"
+	fmt.Fprintf(b, "\n## %s\n\n| In 3.1.1 | In 5.0%s --- |\n%s", both, columns, tables[both])
+	for _, title := range []string{"MQTT 3.1.1", "MQTT 5.0"} {
+		fmt.Fprintf(b, "\n## Other statements of %s\n\n| Statement%s\n%s", title, columns, tables[title])
+	}
 }
