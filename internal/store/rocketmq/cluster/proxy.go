@@ -99,7 +99,8 @@ func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) 
 	found := []Finding{{LevelWarning, "the proxy hides the brokers' flush mode, retention time and clocks", proxyHint}}
 	for _, topic := range missing {
 		name := client.FullName(topic)
-		found = append(found, Finding{LevelError, "topic " + name + " has to be created", createTopicCommand(where, name, need.Queues[topic])})
+		command := createTopicCommand(where, name, need.Queues[topic])
+		found = append(found, Finding{LevelError, "topic " + name + " has to be created", command})
 	}
 	if _, err := client.Route(ctx, need.Users); errors.Is(err, remoting.ErrTopicNotExist) {
 		name := client.FullName(need.Users)
