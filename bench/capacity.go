@@ -84,30 +84,14 @@ the section on [nodes](#nodes).
 - *CPU* is the broker's CPU time per delivery. The load is 2,000 QoS 1 messages per second, unless
   the section says otherwise.
 - *startup* is the time that the broker takes to start with the data on disk, measured once.
-- *stolen* is the share of the machine's CPU time that the hypervisor withheld. A measurement that
-  loses more than a tenth is repeated.
+- A measurement that [loses CPU time to the hypervisor](README.md#method) is repeated.
 `, m.began.Format("2006-01-02"), m.kernel, runtime.NumCPU(), m.cpu, runtime.Version(), m.versions[peer.Ours], m.loadBefore, loadAverage())
 	writeIncompleteNote(&b, c.finished)
 	for _, g := range c.growths {
 		c.writeSection(&b, g)
 	}
-	c.writeCacheMemory(&b)
 	c.writeEstimates(&b)
 	return prose.Wrap(b.String())
-}
-
-// writeCacheMemory lists the memory use for items that are stored on disk. That memory belongs to
-// caches, so dividing it by the number of items would be misleading.
-func (c *capacity) writeCacheMemory(b *strings.Builder) {
-	b.WriteString(
-		"\n### Memory for stored data\n\nThe amount of stored data is limited by disk space, " +
-			"because the broker keeps only caches in memory. At the largest sizes measured, its memory grew by:\n\n")
-	for _, g := range c.growths {
-		if all := c.steps[g.name]; g.persistent && len(all) > 0 {
-			last := all[len(all)-1]
-			fmt.Fprintf(b, "- %s %s: %s MiB\n", count(last.n), g.items, number(float64(last.memory)/(1<<20)))
-		}
-	}
 }
 
 func (c *capacity) writeSection(b *strings.Builder, g growth) {
@@ -120,18 +104,23 @@ func (c *capacity) writeSection(b *strings.Builder, g growth) {
 	if c.hasCurve(g) {
 		fmt.Fprintf(b, "![CPU time per delivery](capacity/%s.svg)\n\n", g.name)
 	}
-	writeHeader(b, g.items, "memory MiB", "bytes each", "CPU µs", "startup ms", "stolen")
-	for _, s := range steps {
-		memory, each, start := "-", "-", "-"
+	for i, s := range steps {
+		names, cells := []string{g.items}, []string{count(s.n)}
+		add := func(name string, v float64) { names, cells = append(names, name), append(cells, number(v)) }
 		// Memory is shown only without a custom deliver function, because such a function creates
 		// the items after memory has been measured.
 		if g.deliver == nil {
-			memory, each = number(float64(s.memory)/(1<<20)), number(float64(s.memory)/float64(s.n))
+			add("memory MiB", float64(s.memory)/(1<<20))
+			add("bytes each", float64(s.memory)/float64(s.n))
 		}
-		if s.startup > 0 {
-			start = number(float64(s.startup) / float64(time.Millisecond))
+		add("CPU µs", s.deliveries.perMsg)
+		if g.persistent {
+			add("startup ms", float64(s.startup)/float64(time.Millisecond))
 		}
-		writeRow(b, count(s.n), memory, each, number(s.deliveries.perMsg), start, percent(s.deliveries.stolen))
+		if i == 0 {
+			writeHeader(b, names...)
+		}
+		writeRow(b, cells...)
 	}
 	for _, s := range steps {
 		writeDisturbance(b, "size "+count(s.n), s.deliveries)

@@ -140,6 +140,7 @@ disk space. The estimates assume that:
 
 - The broker uses half of the memory, the cores, the disk's write rate and the disk's size.
 - Each row is the only load on the broker.
+- Stored data is limited by disk space, because the broker keeps only caches in memory.
 - Memory per item stays constant beyond the measured sizes.
 - A rate is limited by CPU time, the write rate or the sync latency. The table names the lowest limit.
 - The CPU limit is proportional to the number of cores. Only a %d-core machine was measured.

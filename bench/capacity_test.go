@@ -35,7 +35,7 @@ func TestCapacity(t *testing.T) {
 }
 
 // An estimate is the broker's share of a resource, divided by the cost of one item. Items
-// that are stored on disk get no estimate; the page lists their cache memory instead.
+// that are stored on disk get no estimate.
 func TestEstimates(t *testing.T) {
 	c := &capacity{
 		growths: []growth{
@@ -49,7 +49,6 @@ func TestEstimates(t *testing.T) {
 		disk: disk{syncLatency: time.Millisecond, writeRate: 800e6}, storedBytes: 200,
 	}
 	var b strings.Builder
-	c.writeCacheMemory(&b)
 	c.writeEstimates(&b)
 	for _, row := range []string{
 		"| idle connections | 250,000 | 510,000 | 8,300,000 |\n| QoS 1",
@@ -59,7 +58,6 @@ func TestEstimates(t *testing.T) {
 		"pipelined clients | 500,000 (CPU) | 1,000,000 (CPU) | 8,000,000 (CPU) |",
 		"CONNECTs per second | 5,000 (CPU) | 10,000 (CPU) | 80,000 (CPU) |",
 		"3 days | 300 | 960 | 19,000 |",
-		"- 1,000 retained messages: 50.0 MiB",
 	} {
 		if !strings.Contains(b.String(), row) {
 			t.Errorf("missing %s in %s", row, b.String())

@@ -29,13 +29,11 @@ const (
 var (
 	connectsPerSecond = unit{name: "connects/s"}
 
-	connectAbout = fmt.Sprintf("Clients connect one at a time with Clean Session 0 and stay connected, up to %d including the warm-up. ",
-		sequentialClients) + connackTimes + " The result is its median."
+	connectAbout = fmt.Sprintf("Clients connect one at a time with Clean Session 0 and stay connected, up to %d including the warm-up.",
+		sequentialClients)
 	stormAbout = fmt.Sprintf("%d clients connect as fast as the generator can open connections. ",
-		stormClients) + connackTimes + " The rate is measured up to the last CONNACK."
+		stormClients) + "The rate is measured up to the last CONNACK."
 )
-
-const connackTimes = "The *ack* latency runs from the first TCP packet to CONNACK."
 
 func connectScenarios() []scenario {
 	return []scenario{

@@ -19,16 +19,18 @@ func deviceScenarios() []scenario {
 	oneAtATime := fmt.Sprintf(
 		"%s publishers each wait for the PUBACK of a message before they send the next. Clients write each packet separately. ",
 		count(devices))
-	ownSubscriber := oneAtATime + "Each publisher has its own topic and subscriber."
 	all := []scenario{
-		{name: "devices", title: "1,000 pairs, QoS 1", about: ownSubscriber, run: devicesRun(devicePairs)},
+		{
+			name: "devices", title: "1,000 pairs, QoS 1", run: devicesRun(devicePairs),
+			about: oneAtATime + "Each publisher has its own topic and subscriber.",
+		},
 		{
 			name: "devices-group", title: "1,000 publishers to a group of 5, QoS 1", shared: true, run: devicesRun(deviceGroup),
 			about: oneAtATime + fmt.Sprintf("A shared subscription with %d members receives all messages.", groupMembers),
 		},
 		{
 			name: "devices-tls", title: "1,000 pairs over TLS, QoS 1", tls: true, run: devicesRun(devicePairs),
-			about: ownSubscriber + " All connections use TLS 1.3.",
+			about: "Like 1,000 pairs, but all connections use TLS 1.3.",
 		},
 		backendScenario("backend-4k", "4 KB", largePayload),
 		backendScenario("backend-128", "128 bytes", payload),

@@ -34,7 +34,7 @@ func footprintScenarios() []scenario {
 			about: fmt.Sprintf(
 				"One client at a time subscribes to %s filters, 200 per packet, and disconnects. "+
 					"The result is the median rate from the first SUBSCRIBE to the last SUBACK. "+
-					"*CPU* is per filter and includes removing the subscription.", number(subscribeFilters)),
+					"Its `cpu_us` is per filter and includes removing the subscription.", number(subscribeFilters)),
 		},
 	}
 }

@@ -39,7 +39,7 @@ func writeSetup(b *strings.Builder, t *table, m *machine, o options) {
 			"An fdatasync after a 200-byte append takes %s µs at the median and %s µs at the 99th percentile.\n",
 		m.disk, us(0.5), us(0.99))
 	fmt.Fprintf(b,
-		"\nRounds: %d. Each measurement lasts %s, after a warm-up of %s. "+
+		"\nRounds: %d. Each measurement lasts %s (twice as long for mqttbs), after a warm-up of %s. "+
 			"Clients use MQTT 3.1.1, %d-byte payloads and clean sessions, unless a scenario says otherwise.\n\n",
 		o.rounds, o.measure, warmup, payload)
 	b.WriteString("| broker | version | durability at PUBACK |\n| --- | --- | --- |\n")
@@ -69,11 +69,12 @@ How to read the tables:
 - rocketmqtt is *ahead* or *behind* only if the ranges do not overlap. Otherwise, or with a single
   round, there is *no lead*. In the overview, *ahead* holds against every other broker that has a
   result, and *behind* against at least one. The overview ignores the floor and rocketmqtt async.
-- *p50*, *p90* and *p99* are percentiles. Latencies include the generator's own delay in sending.
+- *p50*, *p90* and *p99* are percentiles. Latencies are measured from the scheduled send time, so a
+  broker that falls behind is charged for every message that it delays (no coordinated omission).
+  For a CONNECT, they run from the first TCP packet to CONNACK.
 - *CPU* is the broker's CPU time per delivery or CONNECT. *wake-ups* counts how often its threads
   were scheduled onto a core.
-- A measurement is repeated if the hypervisor steals more than a tenth of the machine's CPU time. If
-  all attempts are disturbed, the least disturbed one is kept, with a note below its table.
+- A measurement that [loses CPU time to the hypervisor](README.md#method) is repeated.
 - Any *faults* are listed below a table. They are the lost, duplicated, reordered and invalid
   deliveries of all rounds, detected through sequence numbers and checksums in the payloads. A refused
   or unanswered CONNECT counts as a missing acknowledgment, and a wrong Session Present flag counts as invalid.

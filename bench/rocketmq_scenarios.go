@@ -85,8 +85,7 @@ func latencyAt(name string, rate float64) comparison {
 			about: fmt.Sprintf(
 				"4 publishers on one node send to 4 subscribers on another, over 16 topics, "+
 					"on a fixed schedule of %s messages/s in total. The bare client sends to %d queues "+
-					"and long-polls each of them. The nodes and the bare client take turns on the same RocketMQ broker. "+
-					"The result is the median delivery latency, measured from the scheduled send time.",
+					"and long-polls each of them. The nodes and the bare client take turns on the same RocketMQ broker.",
 				number(rate), rocketmq.Queues),
 		},
 		senders: []sender{

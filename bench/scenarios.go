@@ -254,10 +254,7 @@ func rateScenario(qos byte, rate int) scenario {
 	return scenario{
 		name: fmt.Sprintf("rate-qos%d", qos), title: fmt.Sprintf("Latency at %d messages/s, QoS %d", rate, qos),
 		unit: costUnit("delivery p99 µs"), latency: true,
-		about: fmt.Sprintf(
-			"4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total. "+
-				"The result is the 99th percentile of the delivery latency. It is measured from the scheduled send time, "+
-				"so a broker that falls behind is charged for every message that it delays (no coordinated omission).", rate),
+		about: fmt.Sprintf("4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total.", rate),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(4)
 			o, err := b.run(p, load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs, Window: 16384, Rate: float64(rate)})

@@ -20,8 +20,7 @@ const (
 // suiteScenarios returns the suite's basic set. Its runs last 30 minutes, and ours a few seconds.
 func suiteScenarios() []scenario {
 	about := func(name, load string) string {
-		return fmt.Sprintf("`%s` of the [Open MQTT Benchmark Suite](https://github.com/emqx/mqttbs), measured for twice as long "+
-			"as the other scenarios. %s The result is the 90th percentile of the latency.", name, load)
+		return fmt.Sprintf("`%s` of the [Open MQTT Benchmark Suite](https://github.com/emqx/mqttbs). %s", name, load)
 	}
 	const each = " one QoS 1 message of 16 bytes per second"
 	all := []scenario{
@@ -29,7 +28,7 @@ func suiteScenarios() []scenario {
 			name: "mqttbs-conn", title: "mqttbs: 10,000 connections", unit: costUnit("CONNACK p90 µs"), ackOnly: true, run: suiteConnects,
 			about: about("singlenode-conn-tcp-10K-100",
 				"Clients connect at 100 per second and stay connected. Only the last of the 10,000 are measured, "+
-					"and the others connect faster. "+connackTimes),
+					"and the others connect faster."),
 		},
 		{
 			name: "mqttbs-fanout", title: "mqttbs: fan-out", run: suiteRun(suiteFanOutClients),
