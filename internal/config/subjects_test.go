@@ -82,7 +82,9 @@ var subjects = []subject{
 	{"Bridges", "See [Bridges](../guides/bridges.md).", "bridge.*"},
 	{"Webhooks", "See [Webhooks](../guides/webhooks.md).", "webhook.*"},
 	{
-		"Overrides for the predefined ports", "In a new configuration, prefer [named listeners](#named-listeners).",
+		"Overrides for the predefined ports",
+		"A key applies to the port with its prefix, such as `mqttWsPort`. In a new configuration, prefer\n" +
+			"[named listeners](#named-listeners).",
 		"mqttLogin mqttBind* mqttProxy* mqttWsLogin mqttWsBind* mqttWsProxy* " +
 			"mqttTlsLogin mqttTlsBind* mqttTlsProxy* mqttWssLogin mqttWssBind* mqttWssProxy*",
 	},
@@ -176,6 +178,12 @@ func (s subject) renderDescription(k Key) string {
 	return cell(citedPage.ReplaceAllString(text, "[$1](../$1$2)"))
 }
 
+// firstAlike returns the first of keys that is described like k, apart from the port it applies to.
+func firstAlike(keys []Key, k Key) Key {
+	anyPort := strings.NewReplacer("mqttWss", "mqtt", "mqttWs", "mqtt", "mqttTls", "mqtt").Replace
+	return keys[slices.IndexFunc(keys, func(o Key) bool { return anyPort(o.Doc) == anyPort(k.Doc) && o.Allowed == k.Allowed })]
+}
+
 // keyTables renders the table of common keys, and the sections for all subjects. It fails unless
 // every key has exactly one subject.
 func keyTables(t *testing.T) (common, sections string) {
@@ -186,8 +194,13 @@ func keyTables(t *testing.T) (common, sections string) {
 		fmt.Fprintf(&contents, "- %s\n", s.link())
 		fmt.Fprintf(&tables, "\n### %s\n\n%s\n\n", s.title, s.intro)
 		tables.WriteString("| Key | Default | Description | Allowed values |\n| --- | --- | --- | --- |\n")
-		for _, k := range s.selectKeys(t) {
-			fmt.Fprintf(&tables, "%s %s | %s |\n", keyCells(k), s.renderDescription(k), cell(omitCommonSyntax(k.Allowed)))
+		keys := s.selectKeys(t)
+		for _, k := range keys {
+			description, allowed := s.renderDescription(k), cell(omitCommonSyntax(k.Allowed))
+			if first := firstAlike(keys, k); first.Name != k.Name {
+				description, allowed = "Like `"+first.Name+"`.", "the same"
+			}
+			fmt.Fprintf(&tables, "%s %s | %s |\n", keyCells(k), description, allowed)
 			links[k.Name] = append(links[k.Name], s.link())
 		}
 	}
