@@ -74,7 +74,8 @@ func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
 // advanceSchedule reports whether the history needs a sample, because a watchdog can make the calls
 // more frequent. The schedule is fixed, so that a late sample does not suppress the next one.
 func (st *status) advanceSchedule(now time.Time) bool {
-	const jitter = admin.RecordInterval / 50
+	// The ticks are aligned to whole seconds, so they can be a second ahead of the first sample.
+	const jitter = time.Second + admin.RecordInterval/50
 	if st.recorded.IsZero() {
 		st.recorded = now
 		return true
