@@ -120,6 +120,9 @@ func (s *Store) resumeClock(last int64) error {
 		c.set(c.savedAhead + downtime)
 	}
 	c.savedAt = s.now()
+	if !known {
+		c.savedAt = 0 // makes a save due, or a crash would leave the next downtime unknown too
+	}
 	return s.checkClock()
 }
 
