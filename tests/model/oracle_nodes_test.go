@@ -66,11 +66,25 @@ func (s *site) mayHaveDied(n *incarnation) bool {
 	return n.killed || s.logFaults().overlaps(span{n.ready.to, n.alive.to})
 }
 
+// firstObserver returns from when another node ran long enough to declare the killed node n dead.
+func (s *site) firstObserver(n *incarnation) instant {
+	var starts []instant
+	for _, other := range s.incarnations {
+		if from := max(other.ready.from, n.alive.to); from+detectionTime <= other.ready.to {
+			starts = append(starts, from)
+		}
+	}
+	if len(starts) == 0 {
+		return n.alive.to
+	}
+	return slices.Min(starts)
+}
+
 // mayLackAnswers reports whether a node had a cause to wait in vain for another one.
 func (s *site) mayLackAnswers(during span) bool {
 	return s.mayMissFrames(during) || slices.ContainsFunc(s.incarnations, func(n *incarnation) bool {
 		if n.killed {
-			return span{n.ready.to, s.goneBy(n) + searchPause}.overlaps(during)
+			return span{n.ready.to, max(s.goneBy(n), s.firstObserver(n)+detectionTime) + searchPause}.overlaps(during)
 		}
 		return span{n.ready.to, s.goneBy(n)}.overlaps(during)
 	})
