@@ -235,6 +235,33 @@ func TestFailureHoldsOnlyItsTopic(t *testing.T) {
 	})
 }
 
+func TestLongHeldBacklogBlocksNoOtherTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const held, others = 10_001, 32 // some of the other topics are in the same partition
+		var fails atomic.Bool
+		fails.Store(true)
+		n := start(t, nil, func(o *session.Options) {
+			o.Store, o.DelayedLimits.Messages = failingStore{o.Store, &fails, true}, held+others
+		})
+
+		scheduler, _ := n.Sessions().Delays()
+		var writes store.WriteGroup
+		for i := range held + others {
+			m := store.Message{Topic: "$delayed/900/t/a", Payload: []byte("first"), QoS: 1}
+			if i >= held {
+				m.Topic, m.Payload = fmt.Sprint("$delayed/1000/t/", i), nil
+			}
+			scheduler.Accept(&m, "pub", "", writes.Add(), 0)
+		}
+		testutil.Must(t, writes.Wait())
+
+		n.advance(1001 * time.Second)
+		n.awaitPending(held)
+		fails.Store(false)
+		n.awaitPending(0)
+	})
+}
+
 func TestStandaloneKeepsTheOrderAfterARefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fails atomic.Bool

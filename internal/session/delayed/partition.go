@@ -54,16 +54,19 @@ type partition struct {
 	head    string
 	checkAt time.Time
 	// held contains the streams in which a message could not be published during this run. Their
-	// later messages wait, so that they stay in order.
-	held map[string]bool
+	// later messages wait, so that they stay in order. Limits.Messages bounds its size.
+	held map[uint64]bool
+	// after is the key behind which this run continues once it has skipped many held messages, so
+	// that it does not read them again for every page.
+	after string
 }
 
 // streamOf identifies the messages that must stay in order with d.
-func (p *partition) streamOf(d *store.Delayed) string {
+func (p *partition) streamOf(d *store.Delayed) uint64 {
 	if p.opts.Store.Clustered() {
-		return d.Message.Topic
+		return xxhash.Sum64String(d.Message.Topic)
 	}
-	return ""
+	return 0
 }
 
 // contains reports whether d belongs to the partition. A spent message has no topic, so the first
@@ -162,7 +165,7 @@ func (p *partition) isStalled() bool {
 // held.
 func (p *partition) publishDue() {
 	defer p.busy.Store(false)
-	p.held = map[string]bool{}
+	p.held, p.after = map[uint64]bool{}, ""
 	defer func() { p.held = nil }()
 	helping := !p.opts.Store.OwnsPartition(p.number)
 	if helping && !p.isStalled() {
@@ -187,7 +190,11 @@ func (p *partition) publishDue() {
 func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 	from, now := p.next-lookBack, p.opts.Now().UnixMilli()
 	first, bytes, skipped := int64(math.MaxInt64), int64(0), 0
-	err = p.opts.Store.EachDelayed(store.DelayedQuery{From: from, Partial: true}, func(d *store.Delayed) bool {
+	if p.after != "" {
+		first = p.next // the held messages before that key are still pending
+	}
+
+	err = p.opts.Store.EachDelayed(store.DelayedQuery{From: from, After: p.after, Partial: true}, func(d *store.Delayed) bool {
 		if d.Due <= now && (d.Awaited || !p.contains(d)) {
 			return true
 		}
@@ -203,7 +210,11 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 		}
 		if p.held[p.streamOf(d)] {
 			skipped++
-			return skipped < maxSkipped
+			// Recent messages are always read again, because they may still get a predecessor.
+			if skipped >= maxSkipped && d.Due < now-lookBack {
+				p.after = d.Key
+			}
+			return p.opts.Store.Clustered() // otherwise, there is only one stream
 		}
 		page, bytes = append(page, d), bytes+d.Size()
 		return len(page) < limit && bytes < maxPageBytes
@@ -211,9 +222,13 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	added := p.takeEarliest()
 	p.next = min(first, added)
-	if added < from {
+	if p.after != "" {
+		_, from, _ = store.SplitDelayedKey(p.after)
+	}
+	if added <= from {
 		return nil, nil // the page may lack a predecessor, so the next tick reads it again
 	}
 	return page, nil
@@ -238,7 +253,7 @@ func (p *partition) publishPage(page []*store.Delayed) {
 
 // startBatch appends the messages that are not held, without waiting for the results.
 func (p *partition) startBatch(batch []*store.Delayed) (started []*store.Delayed, results []store.Waiter, outcomes []*atomic.Int64) {
-	sequences := map[string]store.AppendFunc{}
+	sequences := map[uint64]store.AppendFunc{}
 	for _, d := range batch {
 		stream := p.streamOf(d)
 		if p.held[stream] || p.isStopped() {
