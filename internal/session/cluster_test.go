@@ -306,6 +306,9 @@ func (p *process) Gone(client string) {
 // Load implements store.Store.
 func (p *process) Load(client string) (*store.Session, error) { return p.log.Load(client) }
 
+// Revision implements store.Store.
+func (p *process) Revision(client string) (uint64, error) { return p.log.Revision(client) }
+
 // Groups implements store.Store.
 func (p *process) Groups() ([]store.Group, error) { return p.log.Groups() }
 

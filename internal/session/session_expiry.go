@@ -2,42 +2,65 @@ package session
 
 import (
 	"errors"
-	"sync"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// sweep removes up to maxSweep expired sessions.
+// sweep removes up to maxSweep expired sessions. It stops waiting for the removals once they make
+// no progress, because one of them can take as long as the outage of a RocketMQ broker.
 func (m *Manager) sweep() {
-	ids, err := m.opts.Store.Expired(m.opts.Now(), maxSweep)
+	now := m.opts.Now()
+	ids, err := m.opts.Store.Expired(now, maxSweep)
 	if err != nil {
 		m.log.Error("failed to list expired sessions", "err", err)
 		return
 	}
+
 	// The removals share their syncs, as the CONNECTs that created the sessions did. One at a time,
 	// they would fall behind a fleet that keeps changing its client IDs.
-	var removals sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentRemovals)
-	for _, id := range ids {
-		slots <- struct{}{}
-		removals.Go(func() {
-			m.withOfflineSession(id, m.removeIfExpired)
-			<-slots
-		})
+	finished := make(chan struct{}, maxConcurrentRemovals)
+	for running := 0; running > 0 || len(ids) > 0; {
+		if len(ids) > 0 && running < maxConcurrentRemovals {
+			id := ids[0]
+			ids = ids[1:]
+			running++
+			m.stopped.Go(func() {
+				m.removeIfExpired(id, now.UnixMilli())
+				finished <- struct{}{}
+			})
+			continue
+		}
+
+		select {
+		case <-finished:
+			running--
+		case <-time.After(m.opts.Limits.ProgressInterval):
+			return // a waiting removal holds its client ID, so later sweeps do not repeat it
+		}
 	}
-	removals.Wait()
 }
 
-func (m *Manager) removeIfExpired(old *store.Session) {
-	if !m.isExpired(old) {
-		return
+// removeIfExpired removes a session if it had expired by the given time.
+func (m *Manager) removeIfExpired(id string, by int64) {
+	// The client may visit another node at any moment. The revision makes the store reject the
+	// removal in that case, so it has to be read before the session.
+	revision, err := m.opts.Store.Revision(id)
+	if err == nil {
+		m.withOfflineSession(id, func(old *store.Session) {
+			if old.ExpiresAt == 0 || old.ExpiresAt > by {
+				return
+			}
+			err = m.removeRevision(old, revision)
+			if err == nil {
+				m.expired.Add(1)
+			}
+		})
 	}
-	switch err := m.remove(old); {
-	case err == nil:
-		m.expired.Add(1)
-	// another node may have removed or taken over the session first
-	case !errors.Is(err, store.ErrTakenOver):
-		m.log.Error("failed to remove an expired session; will retry", "client", old.Client, "err", err)
+
+	// Another node may have removed or taken over the session first.
+	if err != nil && !errors.Is(err, store.ErrTakenOver) {
+		m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 	}
 }
 

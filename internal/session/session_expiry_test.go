@@ -37,3 +37,28 @@ func TestExpiredSessionsShareSyncs(t *testing.T) {
 		testutil.Eventually(t, "all are removed", func() bool { return b.m.ExpiredSessions() == sessions })
 	})
 }
+
+// A removal waits for as long as the RocketMQ broker that has its session is down.
+func TestStuckRemovalBlocksNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, wrap := hooked()
+		recovered := make(chan struct{})
+		h.before = append(h.before, func(c *store.Change) {
+			if c.Kind == store.Remove && c.Client == "stuck" {
+				testutil.Hold(t, recovered)
+			}
+		})
+		b := newBroker(t, wrap)
+		for i, ids := range [][]string{{"stuck", "first"}, {"second"}} {
+			for _, id := range ids {
+				cl, _ := b.connect(mqtt.V5, id, keep)
+				cl.gone()
+			}
+			b.clock.move(2 * time.Hour)
+			testutil.Eventually(t, "the other session is removed", func() bool { return b.m.ExpiredSessions() == int64(i+1) })
+		}
+
+		close(recovered)
+		testutil.Eventually(t, "all are removed", func() bool { return b.m.ExpiredSessions() == 3 })
+	})
+}

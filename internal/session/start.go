@@ -59,7 +59,10 @@ func New(opts Options) (*Manager, error) {
 	}
 	if opts.Capabilities.Will {
 		// Wills have their own goroutine, because they may wait for a broker that does not answer.
-		m.stopped.Go(func() { m.everyInterval(func() { m.wills.PublishDue(m.stop) }) })
+		m.stopped.Go(func() {
+			page := ""
+			m.everyInterval(func() { page = m.wills.PublishDue(page, m.stop) })
+		})
 	}
 	return m, nil
 }
@@ -70,7 +73,7 @@ func (m *Manager) Close(ctx context.Context) error {
 	err := m.awaitClients(ctx)
 	// there is no grace period in which clients could reconnect
 	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 {
-		m.wills.PublishDue(ctx.Done())
+		m.wills.PublishDue("", ctx.Done())
 	}
 	m.groups.AwaitHandoff(ctx)
 	m.FlushReceipts(ctx)

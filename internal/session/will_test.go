@@ -196,7 +196,7 @@ func TestWillOfASlowStore(t *testing.T) {
 		if err := b.m.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		b.m.wills.PublishDue(nil)
+		b.m.wills.PublishDue("", nil)
 		b.m.stopped.Wait()
 		if n := len(slow.got); n != 1 {
 			t.Errorf("the store received %d wills, want 1", n)

@@ -73,8 +73,8 @@ type Delayed struct {
 	// Awaited means that the publisher's session does not show yet that the message was stored. A
 	// spent message is then the only evidence that keeps a retry from storing it again.
 	Awaited bool
-	// Unavailable means that this node is rereading the message's part of the session log, so the
-	// other fields may be outdated.
+	// Unavailable means that this node cannot use the message's part of the session log now, so
+	// the other fields may be outdated.
 	Unavailable bool
 }
 

@@ -53,15 +53,16 @@ type Sessions interface {
 	// Revision returns a value that identifies the stored state of an offline client's session, so
 	// that a caller can tell whether the client has been back since. It is never 0.
 	Revision(client string) (uint64, error)
-	// Expired lists up to max clients whose sessions expired at or before the given time.
+	// Expired lists up to max clients whose sessions expired at or before the given time. It omits
+	// the sessions that this node cannot or should not remove now, so they never hide the others.
 	Expired(now time.Time, max int) ([]string, error)
 	// PendingWills lists up to max will messages that this node should publish now. The node
 	// publishes a will by appending it with Message.Will set. The client of a listed will may
 	// already have reconnected, to this node or another one.
 	//
 	// Wills that still belong to a stored session come first, followed by wills whose sessions have
-	// ended. The second kind is paginated: the from argument is "" on the first call, and the
-	// returned next value on later calls. next is empty on the last page.
+	// ended. The from argument is "" on the first call, and the returned next value on later calls.
+	// next is empty on the last page.
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
@@ -77,7 +78,8 @@ type Session struct {
 	Principal string // the authenticated identity that owns the session
 	Expiry    uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 while the client is
-	// connected, and for a session that never expires.
+	// connected, and for a session that never expires. After a crash, it counts from the node's
+	// fence, or from the next startup of a standalone broker.
 	ExpiresAt int64
 	// Connected is true if no Detach has followed the last Connect. Unless the client is still
 	// connected, this means that its node crashed.

@@ -46,7 +46,7 @@ type Publisher struct {
 	graceEnds time.Time
 	slots     chan struct{} // holds a token for each will in flight
 	running   sync.WaitGroup
-	finished  atomic.Int64 // number of wills that were published or withdrawn
+	failures  atomic.Int64 // number of attempts that left their will pending
 
 	closeMu sync.Mutex // held while PublishNow or Await starts to publish a will; taken before mu
 	closing bool
@@ -127,8 +127,8 @@ func (p *Publisher) end(client string, w *willInFlight, err error) {
 		delete(p.inFlight, client)
 	}
 	w.err = err
-	if err == nil {
-		p.finished.Add(1)
+	if err != nil {
+		p.failures.Add(1)
 	}
 	close(w.done)
 }
@@ -143,29 +143,23 @@ func (p *Publisher) first(client string) *willInFlight {
 	return nil
 }
 
-// PublishDue starts to publish all wills that are due. It returns early if the given channel is
-// closed. It also returns after a pass in which no will was stored, because it would otherwise spin
-// on the same wills for as long as the store refuses them.
-func (p *Publisher) PublishDue(end <-chan struct{}) {
+// PublishDue starts to publish the wills that are due, beginning at the page from, or at the first
+// one if that is "". It returns early if the given channel is closed.
+//
+// Once the store has refused a will, PublishDue only finishes its page, and returns the page at
+// which the next call should begin. Refused wills thus neither keep the node busy nor block the
+// wills behind them.
+func (p *Publisher) PublishDue(from string, end <-chan struct{}) string {
+	failures := p.failures.Load()
 	for {
-		before := p.finished.Load()
-		if !p.publishPendingWills(end) || p.finished.Load() == before {
-			return
-		}
-	}
-}
-
-// publishPendingWills lists the wills that are due and starts to publish them. It reports whether
-// another call may find more.
-func (p *Publisher) publishPendingWills(end <-chan struct{}) (more bool) {
-	for from := ""; ; {
 		list, next, err := p.opts.Store.PendingWills(p.opts.Now(), from, maxListed)
 		if err != nil {
 			if !errors.Is(err, store.ErrClosed) { // a shutdown that runs out of time does not wait
 				p.opts.Log.Error("failed to list pending will messages", "err", err)
 			}
-			return false
+			return ""
 		}
+
 		for _, o := range list {
 			// the client may still reconnect, or another node may publish the will
 			if o.Stopped && p.InGrace() {
@@ -173,31 +167,31 @@ func (p *Publisher) publishPendingWills(end <-chan struct{}) (more bool) {
 			}
 			select {
 			case p.slots <- struct{}{}:
-				more = (p.beginPendingWill(o) && len(list) >= maxListed) || more
+				p.beginPendingWill(o)
 			case <-end:
-				return false
+				return ""
 			}
 		}
-		if next == "" {
-			return more
+
+		if next == "" || p.failures.Load() != failures {
+			return next
 		}
 		from = next
 	}
 }
 
-// beginPendingWill starts to publish a will, and returns false if it is in flight already. The
-// caller has taken a slot.
-func (p *Publisher) beginPendingWill(o store.PendingWill) bool {
+// beginPendingWill starts to publish a will, unless it is in flight already. The caller has taken a
+// slot.
+func (p *Publisher) beginPendingWill(o store.PendingWill) {
 	w, isNew := p.begin(o.Client, o.Will.ID)
 	if !isNew {
 		<-p.slots
-		return false
+		return
 	}
 	p.running.Go(func() {
 		p.publishPendingWill(&o, w)
 		<-p.slots
 	})
-	return true
 }
 
 // publishPendingWill publishes a will, unless another node is doing so, and then marks w as done.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,16 +22,22 @@ type flakyStore struct {
 	mu       sync.Mutex
 	due      map[string]bool
 	down     bool
+	except   string // a client whose will is stored even then
 	attempts int
 }
 
-func (s *flakyStore) PendingWills(_ time.Time, _ string, limit int) (list []store.PendingWill, next string, err error) {
+func (s *flakyStore) PendingWills(_ time.Time, from string, limit int) (list []store.PendingWill, next string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for client := range s.due {
-		list = append(list, store.PendingWill{Client: client, Will: &store.Will{}})
+	for _, client := range slices.Sorted(maps.Keys(s.due)) {
+		if len(list) == limit {
+			return list, client, nil
+		}
+		if client >= from {
+			list = append(list, store.PendingWill{Client: client, Will: &store.Will{}})
+		}
 	}
-	return list[:min(len(list), limit)], "", nil
+	return list, "", nil
 }
 
 func (s *flakyStore) EarlierWills(client string) ([]store.PendingWill, error) {
@@ -55,7 +63,7 @@ func newFlakyPublisher(clients int, latency time.Duration) (*Publisher, *flakySt
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.attempts++
-			if s.down {
+			if s.down && m.Client != s.except {
 				return store.ErrUnavailable
 			}
 			delete(s.due, m.Client)
@@ -71,16 +79,28 @@ func TestRefusedWillsAreRetried(t *testing.T) {
 		s.down = true
 		end := make(chan struct{})
 		defer time.AfterFunc(time.Minute, func() { close(end) }).Stop()
-		p.PublishDue(end)
+		p.PublishDue("", end)
 		p.Wait()
 		if s.attempts != maxListed {
 			t.Errorf("one sweep made %d attempts, want %d", s.attempts, maxListed)
 		}
 		s.down = false
-		p.PublishDue(nil)
+		p.PublishDue("", nil)
 		p.Wait()
 		if len(s.due) > 0 {
 			t.Errorf("%d wills were not published after the store had recovered", len(s.due))
+		}
+	})
+}
+
+func TestRefusedWillsDoNotBlockLaterOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, s := newFlakyPublisher(maxListed, time.Second)
+		s.down, s.except, s.due["last"] = true, "last", true
+		p.PublishDue(p.PublishDue("", nil), nil)
+		p.Wait()
+		if s.due["last"] {
+			t.Error("the will behind a page of refused ones was not published")
 		}
 	})
 }

@@ -17,7 +17,6 @@ func (s *Store) Load(client string) (sess *store.Session, err error) {
 		sess, head, err = view.Load(snap, client)
 		if err == nil && sess != nil && head.Connected {
 			sess.SentUpTo = []store.Position{{Offset: s.opened}}
-			sess.ExpiresAt = head.ExpiresAt // 0 unless the broker crashed with the client connected
 		}
 		return err
 	})

@@ -99,9 +99,9 @@ func (s *Store) hasWill(client string, id uint64) (exists bool, err error) {
 // PendingWills implements store.Sessions.
 func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
 	err = s.withView(func() error {
-		if from == "" {
-			list, err = s.willsOfSessions(now, max)
-			if err != nil {
+		if from == "" || from[0] != keyDetachedWill {
+			list, next, err = s.willsOfSessions(now, from, max)
+			if err != nil || next != "" {
 				return err
 			}
 			from = string([]byte{keyDetachedWill})
@@ -121,12 +121,12 @@ func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.
 
 // willsOfSessions lists the wills that are due and still belong to their sessions, in the order in
 // which they became due.
-func (s *Store) willsOfSessions(now time.Time, max int) (list []store.PendingWill, err error) {
-	sessions, err := view.LoadWillsDue(s.view.db, now, max, nil)
+func (s *Store) willsOfSessions(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
+	sessions, next, err := view.LoadWillsDue(s.view.db, now, from, max, nil)
 	for _, sess := range sessions {
 		list = append(list, store.PendingWill{Client: sess.Client, Principal: sess.Principal, Will: sess.Will, Stopped: lostByServer(sess)})
 	}
-	return list, err
+	return list, next, err
 }
 
 // lostByServer reports whether a session's connection ended because the broker stopped or crashed,

@@ -72,7 +72,7 @@ func (c *Core) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bool
 		if err := c.resolveSpent(d); err != nil {
 			return err
 		}
-		d.Unavailable = c.checkReady(d.Key) != nil
+		d.Unavailable = !c.isWritable(d.Key)
 		if !visit(d) {
 			return kv.Stop
 		}

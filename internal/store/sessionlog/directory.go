@@ -69,10 +69,7 @@ func (v *localView) describeClient(k *store.ClientInfo, withFilters bool) error 
 	if err != nil || session == nil {
 		return err
 	}
-	k.Persistent, k.Principal = session.Expiry != 0, session.Principal
-	if !session.Connected {
-		k.ExpiresAt = session.ExpiresAt
-	}
+	k.Persistent, k.Principal, k.ExpiresAt = session.Expiry != 0, session.Principal, session.ExpiresAt
 	if withFilters {
 		k.Filters, err = view.FiltersOf(v.db, k.Client)
 	}

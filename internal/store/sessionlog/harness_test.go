@@ -383,3 +383,9 @@ func (c *Core) rewriteKeys() error {
 		return err
 	})
 }
+
+func (qu *queue) isResponsible(key string, h *head) bool {
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	return qu.isResponsibleLocked(key, h)
+}

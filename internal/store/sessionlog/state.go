@@ -17,16 +17,9 @@ func stateOf(r pebble.Reader, q int, key string, h *head) ([]byte, error) {
 	return view.AppendBytes(view.AppendBytes(nil, h.encode(nil)), dump), nil
 }
 
-// isResponsible reports whether this node is responsible for a key's maintenance, such as
-// expiring it. The responsible node is the key's live owner, or else the node that the
-// rendezvous hash selects.
-func (qu *queue) isResponsible(key string, h *head) bool {
-	qu.readMu.Lock()
-	defer qu.readMu.Unlock()
-	return qu.isResponsibleLocked(key, h)
-}
-
-// isResponsibleLocked is like isResponsible, but readMu must be held.
+// isResponsibleLocked reports whether this node is responsible for a key's maintenance, such as
+// publishing its will. The responsible node is the key's live owner, or else the node that the
+// rendezvous hash selects. readMu must be held.
 func (qu *queue) isResponsibleLocked(key string, h *head) bool {
 	me := qu.writer.nodeID(qu.number)
 	if !qu.serving {
@@ -40,13 +33,12 @@ func (qu *queue) isResponsibleLocked(key string, h *head) bool {
 
 // Chosen reports whether the rendezvous hash assigns key to this node, among the nodes that it
 // believes to be alive. It returns false until this node serves the key's queue.
-func (c *Core) Chosen(key string) bool {
-	q := c.queueOf(key)
-	qu := &c.queues[q]
+func (c *Core) Chosen(key string) bool { return c.queues.of(key).isChosen(key) }
+
+func (qu *queue) isChosen(key string) bool {
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
-	me := c.nodeID(q)
-	return qu.serving && qu.isChosenLocked(key, me)
+	return qu.serving && qu.isChosenLocked(key, qu.writer.nodeID(qu.number))
 }
 
 // isChosenLocked implements Chosen for a key in this queue, given this node's ID. readMu must be

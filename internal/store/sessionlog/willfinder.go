@@ -26,6 +26,11 @@ const claimGrace = time.Second
 // to withdraw the will.
 const ownerGrace = 5 * time.Second
 
+// expiryGrace is how long a session must have been expired before nodes other than the responsible
+// one may remove it. The responsible node may only be running an import, or have version 0.6, which
+// never removes the sessions of a dead node.
+const expiryGrace = 5 * time.Second
+
 // PendingWills lists the wills that this node should publish; see store.Store.
 func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
 	done, err := f.view.keeper.Use()
@@ -33,10 +38,10 @@ func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []s
 		return nil, "", err
 	}
 	defer done()
-	if from == "" {
-		list, err = f.dueWillsInSessions(now, max)
-		if err != nil {
-			return nil, "", err
+	if from == "" || from[0] != keyDueWills {
+		list, next, err = f.dueWillsInSessions(now, from, max)
+		if err != nil || next != "" {
+			return list, next, err
 		}
 		from = string(keyDueWills)
 	}
@@ -53,27 +58,25 @@ func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []s
 
 // dueWillsInSessions lists the due wills that are still part of their sessions and that this node
 // may claim.
-func (f *willFinder) dueWillsInSessions(now time.Time, max int) (list []store.PendingWill, err error) {
-	sessions, err := view.LoadWillsDue(f.view.db, now, max, f.skipInGrace(now))
-	if err != nil {
-		return nil, err
-	}
+func (f *willFinder) dueWillsInSessions(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
+	sessions, next, err := view.LoadWillsDue(f.view.db, now, from, max, func(key string, due int64) (bool, error) {
+		if waits, err := f.mustWait(key, due, now); waits || err != nil {
+			return true, err
+		}
+		mine, err := f.mayClaim(key, due, now)
+		return !mine, err
+	})
 	for _, s := range sessions {
-		mine, err := f.mayClaim(s.Client, s.WillAt, now)
-		if err != nil {
-			return nil, err
-		}
-		if mine {
-			list = append(list, store.PendingWill{Client: s.Client, Principal: s.Principal, Will: s.Will, Stopped: s.Stopped})
-		}
+		list = append(list, store.PendingWill{Client: s.Client, Principal: s.Principal, Will: s.Will, Stopped: s.Stopped})
 	}
-	return list, nil
+	return list, next, err
 }
 
 // collectPendingWills appends the key's pending wills to the given list, if this node has claimed
 // them or may claim them.
 func (f *willFinder) collectPendingWills(key string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
-	if store.IsDelayedKey(key) { // the owner of its lane publishes it, in order
+	// The owner of its partition publishes a delayed message, in order.
+	if store.IsDelayedKey(key) || !f.writer.isWritable(key) {
 		return list, nil
 	}
 	h, err := f.view.headOf(key)
@@ -115,12 +118,6 @@ func (f *willFinder) EarlierWills(client string) (list []store.PendingWill, err 
 		list = append(list, store.PendingWill{Client: client, Principal: h.principal, Will: &w.will, Busy: busy})
 	}
 	return list, nil
-}
-
-// skipInGrace returns a view.Skip that skips the sessions whose clients may still reconnect after a
-// node crash.
-func (f *willFinder) skipInGrace(now time.Time) view.Skip {
-	return func(key string) (bool, error) { return f.awaitsClient(key, now.UnixMilli()) }
 }
 
 // claimStatus reports whether the claimant of a key's will is this node, or another node that is
@@ -181,47 +178,51 @@ func (f *willFinder) WillStatus(client string, id uint64) (claim Claim, mine, ok
 	return Claim{}, false, s != nil && s.Will != nil && s.Will.ID == id, nil
 }
 
-// awaitsClient reports whether a session lost its node so recently that neither its will nor its
-// expiry is due yet.
-func (f *willFinder) awaitsClient(key string, now int64) (bool, error) {
-	if f.opts.WillGrace == 0 {
-		return false, nil
+// mustWait reports whether a session's will or expiry has to wait, although it has been due since
+// the given time. Either its queue is unavailable, or its node died so recently that the client may
+// still reconnect.
+func (f *willFinder) mustWait(key string, _ int64, now time.Time) (bool, error) {
+	if !f.writer.isWritable(key) {
+		return true, nil
 	}
 	session, err := view.HeadOf(f.view.db, key)
-	if err != nil || session == nil || !session.Connected || session.WillDue == 0 {
+	if err != nil || session == nil || !session.Connected {
 		return false, err
 	}
-	q := f.queueOf(key)
-	qu := &f.queues[q]
+
+	qu := f.queues.of(key)
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
 	p := qu.peers[uint64(session.Run)]
-	return p != nil && p.fenced && f.writer.isInGrace(q, p, now), nil
+	return session.WillDue != 0 && p != nil && p.fenced && f.writer.isInGrace(qu.number, p, now.UnixMilli()), nil
 }
 
-// Expired lists up to max client IDs whose sessions have expired by the given time. It lists only
-// the sessions that this node is responsible for removing. One node is responsible for each client
-// ID.
+// Expired lists up to max client IDs whose sessions have expired by the given time. The sessions
+// that this node is responsible for come first, so that the nodes share a large backlog instead of
+// competing for its oldest part.
 func (f *willFinder) Expired(now time.Time, max int) ([]string, error) {
 	done, err := f.view.keeper.Use()
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	keys, err := view.Expired(f.view.db, now, max, f.skipInGrace(now))
+
+	var overdue []string
+	own, err := view.Expired(f.view.db, now, max, func(key string, due int64) (bool, error) {
+		if f.queues.of(key).isChosen(key) { // an expired session has no owner
+			return f.mustWait(key, due, now)
+		}
+		if len(overdue) == max || now.UnixMilli()-due < expiryGrace.Milliseconds() {
+			return true, nil
+		}
+		waits, err := f.mustWait(key, due, now)
+		if !waits {
+			overdue = append(overdue, key)
+		}
+		return true, err
+	})
 	if err != nil {
 		return nil, err
 	}
-	n := 0
-	for _, key := range keys {
-		h, err := f.view.headOf(key)
-		if err != nil {
-			return nil, err
-		}
-		if f.queues.of(key).isResponsible(key, &h) {
-			keys[n] = key
-			n++
-		}
-	}
-	return keys[:n], nil
+	return append(own, overdue[:min(len(overdue), max-len(own))]...), nil
 }

@@ -149,6 +149,14 @@ func (w *writer) isReady(q int) bool {
 	return w.local[q].ready
 }
 
+// isWritable reports whether a record for a key can be appended and read back now. Background work
+// skips the other keys, because its writes would wait for the whole outage, and the keys of healthy
+// queues behind them.
+func (w *writer) isWritable(key string) bool {
+	q := w.queueOf(key)
+	return w.isReady(q) && w.opts.Log.Unavailable(q) == nil
+}
+
 // checkReady must be called after reading a key from the view. It returns an error if the key's
 // queue is being reread, because the view was then incomplete.
 func (w *writer) checkReady(key string) error { return w.checkQueueReady(w.queueOf(key)) }

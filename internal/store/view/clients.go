@@ -125,10 +125,8 @@ func (m *clientMerge) readSession(client string) (info store.ClientInfo, exists 
 			if err := d.end(); err != nil {
 				return info, false, err
 			}
-			info.Principal, info.Persistent, exists = h.Principal, h.Expiry != 0, true
-			if !h.Connected {
-				info.ExpiresAt = h.ExpiresAt
-			}
+			info.Principal, info.Persistent, info.ExpiresAt = h.Principal, h.Expiry != 0, h.ExpiresAt
+			exists = true
 		case rest[0] == partFilter && m.q.WithFilters:
 			info.Filters = appendFilter(info.Filters, rest[1:])
 		}

@@ -90,7 +90,11 @@ func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	t.Helper()
 	now := time.UnixMilli(1 << 41)
 	for name, list := range map[string]func(pebble.Reader, time.Time, int, Skip) ([]string, error){
-		"expired": Expired, "wills due": WillsDue,
+		"expired": Expired,
+		"wills due": func(r pebble.Reader, now time.Time, limit int, skip Skip) ([]string, error) {
+			clients, _, err := listDue(r, []byte{keyWill}, now, limit, skip)
+			return clients, err
+		},
 	} {
 		want, err := list(from, now, 1000, nil)
 		if err != nil {

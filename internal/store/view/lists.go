@@ -1,6 +1,8 @@
 package view
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"time"
 
@@ -54,49 +56,53 @@ func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 	return nil
 }
 
-// Skip reports whether to omit a client from a list. A nil Skip omits none.
-type Skip func(client string) (bool, error)
+// Skip reports whether to omit a client from a list. due is the time of its entry, in Unix
+// milliseconds. A nil Skip omits none.
+type Skip func(client string, due int64) (bool, error)
 
 // Expired lists up to max clients whose sessions have expired by the given time, earliest first.
 func Expired(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
-	return listDue(r, keyExpiry, now, max, skip)
+	clients, _, err := listDue(r, []byte{keyExpiry}, now, max, skip)
+	return clients, err
 }
 
-// WillsDue lists up to max clients whose wills are due by the given time, earliest first.
-func WillsDue(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
-	return listDue(r, keyWill, now, max, skip)
-}
-
-// LoadWillsDue loads the sessions that WillsDue lists. It omits those whose will is no longer due,
-// because a client may have reconnected with a new will in the meantime.
-func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions []*store.Session, err error) {
-	clients, err := WillsDue(r, now, max, skip)
+// LoadWillsDue loads up to max sessions whose wills are due by the given time, earliest first. The
+// from argument is "" or the next value of the previous page. next is "" on the last page.
+func LoadWillsDue(r pebble.Reader, now time.Time, from string, max int, skip Skip) (sessions []*store.Session, next string, err error) {
+	clients, next, err := listDue(r, []byte(cmp.Or(from, string(keyWill))), now, max, skip)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
+
 	for _, client := range clients {
 		s, _, err := Load(r, client)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
+		// The client may have reconnected with a new will in the meantime.
 		if s != nil && s.Will != nil && s.WillAt != 0 && s.WillAt <= now.UnixMilli() {
 			sessions = append(sessions, s)
 		}
 	}
-	return sessions, nil
+	return sessions, next, nil
 }
 
-// listDue lists the clients in the expiry index or the will index whose entries are due by the
-// given time.
-func listDue(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
-	var clients []string
-	err := kv.Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {
+// listDue lists the clients whose entries are due by the given time. It starts at the key from,
+// whose first byte selects the expiry index or the will index. next is the first key left unread.
+func listDue(r pebble.Reader, from []byte, now time.Time, max int, skip Skip) (clients []string, next string, err error) {
+	end := NumberKey(from[0], now.UnixMilli()+1, "")
+	if bytes.Compare(from, end) >= 0 { // the clock was set back after the previous page
+		return nil, "", nil
+	}
+
+	err = kv.Range(r, from, end, func(key, _ []byte) error {
 		if len(clients) >= max {
+			next = string(key)
 			return kv.Stop
 		}
-		_, client := SplitNumber(key)
+		due, client := SplitNumber(key)
 		if skip != nil {
-			if skipped, err := skip(string(client)); skipped || err != nil {
+			if skipped, err := skip(string(client), due); skipped || err != nil {
 				return err
 			}
 		}
@@ -104,7 +110,7 @@ func listDue(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]s
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list expired sessions or due wills: %w", err)
+		return nil, "", fmt.Errorf("list expired sessions or due wills: %w", err)
 	}
-	return clients, nil
+	return clients, next, nil
 }

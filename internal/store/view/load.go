@@ -107,10 +107,7 @@ func (w *sessionState) decodePart(key, value []byte) error {
 // load fills in the remaining fields of w.session and returns it.
 func (w *sessionState) load() *store.Session {
 	out, h, p := &w.session, &w.head, &w.progress
-	out.Principal, out.Expiry = h.Principal, h.Expiry
-	if !h.Connected {
-		out.ExpiresAt = h.ExpiresAt
-	}
+	out.Principal, out.Expiry, out.ExpiresAt = h.Principal, h.Expiry, h.ExpiresAt
 	out.Connected, out.Stopped, out.Created, out.WillAt = h.Connected, h.Stopped, h.Created, h.WillDue
 	out.Cursor, out.Follows, out.SentUpTo = p.cursor, p.follows, p.sentUpTo
 	out.Inflight = w.inflight()

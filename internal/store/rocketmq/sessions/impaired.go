@@ -92,11 +92,3 @@ func (l *sessionLog) giveBackWork(broker string, e *store.Events) {
 		q.Writer.Append(systemlog.Record{Data: l.OwnFence(n)})
 	}
 }
-
-// PendingWills implements store.Sessions.
-func (l *sessionLog) PendingWills(now time.Time, from string, limit int) ([]store.PendingWill, string, error) {
-	if l.impairment.problem.Load() != nil {
-		return nil, "", nil
-	}
-	return l.Core.PendingWills(now, from, limit)
-}
