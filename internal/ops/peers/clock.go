@@ -3,6 +3,8 @@ package peers
 import (
 	"sync"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 )
 
 // The clocks of two nodes may be hours apart, so a deadline is given on the clock of the node that
@@ -19,9 +21,8 @@ func (c *clock) now() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
 	now := time.Now()
-	c.elapsed += max(now.Sub(c.readAt), now.Round(0).Sub(c.readAt))
+	c.elapsed += pulse.Elapsed(c.readAt, now)
 	c.readAt = now
 	return c.elapsed
 }
