@@ -1,6 +1,8 @@
 package retained
 
 import (
+	"time"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -9,6 +11,11 @@ import (
 // message may still arrive during that time, if a node was paused between appending the message and
 // appending its record.
 const tombstoneTTL = 10 * 60 * 1000
+
+// MaxRecordAge is how long a record may be sent after its value was last known to be current. If it
+// arrived after the tombstone of a later deletion is gone, the value would return. The other half
+// of a tombstone's life is left for the network and the broker.
+const MaxRecordAge = tombstoneTTL / 2 * time.Millisecond
 
 // maxPurge limits the number of tombstones that one Read purges.
 const maxPurge = 4096

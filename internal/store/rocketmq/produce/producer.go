@@ -161,6 +161,10 @@ func (p *Producer) Elapsed() time.Duration {
 // now. A message that moves to another queue gets a new deadline.
 func (p *Producer) Deadline() time.Duration { return p.Elapsed() + p.opts.QueueFailover }
 
+// SystemTime returns the time for use with pulse.Elapsed. Unlike Elapsed it includes pauses, and
+// unlike Options.Clock it follows the wall clock at once, which alone reveals a suspended machine.
+func (p *Producer) SystemTime() time.Time { return p.opts.Monotonic() }
+
 // RunLater calls f on a store goroutine after the delay d. Closing the store waits for the call, so
 // d must be short.
 func (p *Producer) RunLater(d time.Duration, f func()) {

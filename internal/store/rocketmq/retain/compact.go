@@ -68,8 +68,8 @@ func (l *Messages) compact(queues []int, copies int64) error {
 	if l.view.Copies() > copies || !l.view.MayCompact(queues, now) {
 		return nil
 	}
-	isCurrent := l.catchUp()
-	c, err := l.view.PlanCompaction(slices.DeleteFunc(queues, func(q int) bool { return !isCurrent[q] }), now)
+	fresh := l.catchUp()
+	c, err := l.view.PlanCompaction(slices.DeleteFunc(queues, func(q int) bool { return !fresh.isCurrent[q] }), now)
 	if err != nil || len(c.Queues()) == 0 {
 		return err
 	}
@@ -87,7 +87,8 @@ func (l *Messages) compact(queues []int, copies int64) error {
 			recs, next, hasProbed = recs[:1], after, true
 		}
 		copies += int64(len(recs))
-		failure = cmp.Or(failure, l.rewriteBatch(c, recs))
+		fresh, err = l.rewriteBatch(c, recs, fresh)
+		failure = cmp.Or(failure, err)
 		if next == "" && !isProbe {
 			break
 		}
@@ -97,13 +98,14 @@ func (l *Messages) compact(queues []int, copies int64) error {
 }
 
 // rewriteBatch writes records at the limited rate, and reads them back. It abandons the queues for
-// which that fails, so that one broker does not delay the others.
-func (l *Messages) rewriteBatch(c *retained.Compaction, recs []view.Entry) error {
+// which that fails, so that one broker does not delay the others. It returns the freshness for the
+// next batch.
+func (l *Messages) rewriteBatch(c *retained.Compaction, recs []view.Entry, fresh freshness) (freshness, error) {
 	if len(recs) == 0 {
-		return nil
+		return fresh, nil
 	}
 
-	errs, size := l.rewrite(recs), 0
+	errs, size := l.rewrite(recs, fresh), 0
 	for i, rec := range recs {
 		size += len(rec.Data)
 		if errs[i] != nil {
@@ -112,12 +114,13 @@ func (l *Messages) rewriteBatch(c *retained.Compaction, recs []view.Entry) error
 	}
 	syncutil.Sleep(l.ctx, max(time.Duration(len(recs))*time.Second/compactRecordRate, time.Duration(size)*time.Second/compactByteRate))
 
-	for q, isCurrent := range l.catchUp() {
+	fresh = l.catchUp()
+	for q, isCurrent := range fresh.isCurrent {
 		if !isCurrent {
 			c.Abandon(q)
 		}
 	}
-	return cmp.Or(errs...)
+	return fresh, cmp.Or(errs...)
 }
 
 func (l *Messages) setStarts(c *retained.Compaction) error {

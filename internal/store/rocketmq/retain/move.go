@@ -2,9 +2,11 @@ package retain
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
 )
 
 // Rebuild implements systemlog.View.
@@ -21,14 +23,21 @@ func (l *Messages) CarryRetained(offsets []int64, rewrite bool) (done bool, err 
 	// The view returns no records of a queue that is being rebuilt.
 	isStale := func(q *queue) bool { return q.MovedAt() < offsets[q.Number] }
 	done = true
+	var fresh freshness // The zero value has run out.
 	for after := ""; l.ctx.Err() == nil; {
+		if rewrite {
+			fresh = l.keepFresh(fresh)
+		}
 		wasStale := slices.ContainsFunc(l.queues, isStale)
 		recs, next, err := l.view.RecordsBelow(after, offsets)
 		done = done && len(recs) == 0
 		if err != nil || wasStale || slices.ContainsFunc(l.queues, isStale) || (!done && !rewrite) {
 			return false, err
 		}
-		if err := cmp.Or(l.rewrite(recs)...); err != nil || next == "" {
+
+		// An outdated record must not fail the operator's command, because the next call finds it.
+		errs := slices.DeleteFunc(l.rewrite(recs, fresh), func(err error) bool { return errors.Is(err, systemlog.ErrOutdated) })
+		if err := cmp.Or(errs...); err != nil || next == "" {
 			return done, err
 		}
 		after = next

@@ -3,9 +3,10 @@ package retain
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"sync"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/systemlog"
@@ -23,8 +24,9 @@ func (l *Messages) RenewRetained() {
 		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Current().Broker))
 	}
 
-	isCurrent := l.catchUp()
+	fresh := l.catchUp()
 	for after := ""; l.ctx.Err() == nil; {
+		fresh = l.keepFresh(fresh)
 		recs, next, err := l.view.Renew(after, &due)
 		if err != nil {
 			if !errors.Is(err, store.ErrClosed) {
@@ -32,9 +34,7 @@ func (l *Messages) RenewRetained() {
 			}
 			return
 		}
-		count := len(recs)
-		recs = slices.DeleteFunc(recs, func(rec view.Entry) bool { return !isCurrent[l.queueOfRecord(rec)] })
-		if cmp.Or(l.rewrite(recs)...) != nil || len(recs) < count {
+		if cmp.Or(l.rewrite(recs, fresh)...) != nil {
 			l.registry.RenewLater()
 		}
 		after = next
@@ -53,34 +53,60 @@ func (l *Messages) starts() map[int]int64 {
 	return all
 }
 
-// catchUp reports for each queue whether the view reaches its present end in time. A view that is
-// behind must not rewrite records, because their values may have been deleted long ago.
-func (l *Messages) catchUp() (isCurrent []bool) {
+// freshness says which records of the view may be rewritten, and for how long. A view that is
+// behind, or was read before a long pause, may have values that were deleted long ago.
+type freshness struct {
+	isCurrent  []bool    // by queue, whether the view has reached its end
+	validUntil time.Time // see systemlog.Record
+}
+
+// catchUp waits for a limited time until the view reaches the present end of each queue. Its result
+// applies to the records that are selected afterward.
+func (l *Messages) catchUp() freshness {
 	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 
-	isCurrent = make([]bool, len(l.queues))
-	l.forEachQueue(func(q *queue) { isCurrent[q.Number] = q.Reader.CatchUpErr() == nil && q.AwaitView(ctx, nil) == nil })
-	return isCurrent
+	// The clock is read first, because a pause may begin during the wait.
+	fresh := freshness{isCurrent: make([]bool, len(l.queues)), validUntil: l.producer.SystemTime().Add(retained.MaxRecordAge)}
+	l.forEachQueue(func(q *queue) {
+		fresh.isCurrent[q.Number] = q.Reader.CatchUpErr() == nil && q.AwaitView(ctx, nil) == nil
+	})
+	return fresh
+}
+
+// keepFresh catches up again if fresh has run out, so that a scan of any duration reaches its end.
+func (l *Messages) keepFresh(fresh freshness) freshness {
+	if pulse.Elapsed(fresh.validUntil, l.producer.SystemTime()) > 0 {
+		return l.catchUp()
+	}
+	return fresh
 }
 
 func (l *Messages) queueOfRecord(rec view.Entry) int {
 	return l.view.QueueOf(retained.TopicOf(rec.Data))
 }
 
-// rewrite writes records again, and returns the result of each.
-func (l *Messages) rewrite(recs []view.Entry) []error {
-	l.view.Stats().Renewed.Add(int64(len(recs)))
+// rewrite writes records again, and returns the result of each. After systemlog.ErrOutdated, the
+// caller has to catch up and select the record again.
+func (l *Messages) rewrite(recs []view.Entry, fresh freshness) []error {
 	var written sync.WaitGroup
 	errs := make([]error, len(recs))
 	for i, rec := range recs {
-		written.Add(1)
 		q := l.queues[l.queueOfRecord(rec)]
-		deadline := l.producer.Deadline()
-		q.Writer.Append(systemlog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: deadline, Done: func(err error) {
-			errs[i] = err
-			written.Done()
-		}})
+		if !fresh.isCurrent[q.Number] {
+			errs[i] = systemlog.ErrOutdated
+			continue
+		}
+
+		l.view.Stats().Renewed.Add(1)
+		written.Add(1)
+		q.Writer.Append(systemlog.Record{
+			Data: rec.Data, Annotation: rec.Annotation, Deadline: l.producer.Deadline(), ValidUntil: fresh.validUntil,
+			Done: func(err error) {
+				errs[i] = err
+				written.Done()
+			},
+		})
 	}
 	written.Wait()
 	return errs

@@ -50,6 +50,7 @@ type pendingRecord struct {
 	gen  *generation // registration in queue.pending
 
 	annotation []byte
+	validUntil time.Time // see systemlog.Record
 }
 
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
@@ -74,6 +75,10 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 	l.published.Store(true)
 	r.gen = q.pending.begin()
 	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, l.view.PublishTime())
+
+	// The age counts from before the first append, because a pause can delay its response. The
+	// extra time lets a message outlast even the longest QueueFailover, which equals MaxRecordAge.
+	r.validUntil = g.SystemTime().Add(retained.MaxRecordAge + min(l.opts.QueueFailover, retained.MaxRecordAge)/2)
 	return r, nil
 }
 
@@ -111,12 +116,14 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 // record appends the record for a message that is stored at the given position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
-	r.q.Writer.Append(systemlog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, Done: func(err error) {
+	rec := systemlog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, ValidUntil: r.validUntil}
+	rec.Done = func(err error) {
 		if err != nil && !errors.Is(err, store.ErrTooLarge) {
 			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}
 		r.recorded(err, done)
-	}})
+	}
+	r.q.Writer.Append(rec)
 }
 
 // recorded completes r with the result of writing its record.

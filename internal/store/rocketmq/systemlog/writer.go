@@ -54,6 +54,9 @@ type Writer struct {
 type Record struct {
 	Data     []byte        // owned by the Writer after Append
 	Deadline time.Duration // when to stop retrying, on the clock of Options.Elapsed
+	// ValidUntil, unless zero, is the produce.Producer.SystemTime after which the record is neither
+	// sent nor resent. A pause of this process extends Deadline, but not ValidUntil.
+	ValidUntil time.Time
 	// if not nil, called once with the result, on any goroutine; must not block
 	Done func(error)
 	// Annotation becomes view.Entry.Annotation. It must be smaller than maxAnnotations.
@@ -169,6 +172,12 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	for i := range batch {
 		body = appendRecord(body, batch[i].Data)
 	}
+
+	// This check comes last, because it cannot see a pause that begins after it.
+	if w.dropOutdated(batch, wait) {
+		return
+	}
+
 	key, _ := message.Property(props, codec.PropUniqKey)
 	r := newRequest(batch, key)
 	w.latest.Store(r)

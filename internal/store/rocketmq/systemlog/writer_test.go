@@ -179,3 +179,35 @@ func TestOversizedRecordIsRefused(t *testing.T) {
 		testutil.Eventually(t, "both large records are refused", func() bool { return refused.Load() == 2 })
 	})
 }
+
+// Records become outdated before Append, between two attempts, and behind another message.
+func TestOutdatedRecordsAreNotSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, start := testkit.StartPeer(t), time.Now()
+		p.On(func(r *remotingtest.Request) bool {
+			isRefused := isWrite(r) && time.Since(start) < time.Minute
+			if isRefused {
+				r.Reply(2, "busy", nil, nil)
+			}
+			return isRefused
+		})
+		w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) {}}).Queues[0].Writer
+
+		results := make(chan error, 3)
+		done := func(err error) { results <- err }
+		w.Append(Record{Data: []byte("late"), ValidUntil: start.Add(-time.Second), Done: done})
+		w.Append(Record{Data: []byte("retried"), ValidUntil: start.Add(time.Second), Done: done})
+		w.Append(Record{Data: []byte("a")})
+		w.Append(Record{Data: []byte("queued"), ValidUntil: start.Add(time.Second), Done: done})
+		w.Append(Record{Data: []byte("b"), ValidUntil: start.Add(time.Hour)})
+
+		if !w.Flush(time.Hour) || !slices.Equal(stored(t, p), []string{"a b"}) {
+			t.Errorf("stored: %q", stored(t, p))
+		}
+		for range cap(results) {
+			if err := testutil.Receive(t, results); !errors.Is(err, ErrOutdated) {
+				t.Errorf("got %v", err)
+			}
+		}
+	})
+}
