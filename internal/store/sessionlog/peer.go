@@ -61,6 +61,10 @@ const maxHeartbeatLag = 30 * time.Second
 // time. If one of its records arrives even later, that record is validated by its base alone.
 const fencedPeerTTL = 24 * 3600 * 1000
 
+// MaxRecordAge is how long after Log.Append a record may be sent. If the log loses a record for
+// this reason, its writer repeats it only after catching up, and so learns of its fence first.
+const MaxRecordAge = fencedPeerTTL / 2 * time.Millisecond
+
 func (p *peer) encode(b []byte) []byte {
 	var flags byte
 	if p.fenced {

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -94,5 +95,59 @@ func TestBatchInFlightDuringPause(t *testing.T) {
 		if n, m := s.Stats().BrokersFailed.Load(), s.Stats().Moved.Load(); n != 0 || m != 0 {
 			t.Errorf("%d brokers failed, %d messages moved", n, m)
 		}
+	})
+}
+
+// The node pauses between the two appends of a retained will. Until it has caught up, it cannot
+// know whether another node has finished the will, whose value may have been deleted since.
+func TestRetainedWillWaitsForViewAfterPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, clock := testkit.StartFakeCluster(t, 1, "t"), &jumpingClock{}
+		held := make(chan func(), 1)
+		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
+			held <- f.System.HoldSessionLog()
+			clock.jump(time.Hour)
+			return testkit.Reply{Append: true}
+		}
+		s := storekit.Open(t, f, rocketmq.Options{Monotonic: clock.now, Retained: &retain.Limits{}})
+		leaveWill(t, s, 7)
+		attempt := func(want int64) {
+			t.Helper()
+			testutil.WaitUntil(time.Now().Add(3 * time.Second))
+			s.Append(&store.Message{Topic: "t/a", Payload: []byte("gone"), Retain: true, Client: "c", Will: true, WillID: 7}, nil, 0)
+			testutil.WaitUntil(time.Now().Add(time.Second))
+			if got := s.RetainedStats().Messages.Load(); got != want {
+				t.Fatalf("%d messages are retained, want %d", got, want)
+			}
+		}
+
+		attempt(0)
+		attempt(0)
+		release := testutil.Receive(t, held)
+		release()
+		attempt(1)
+	})
+}
+
+// After a day, the other nodes have forgotten this node's fence, and would accept an old record
+// that has no base. The node may repeat it only after reading what has happened since.
+func TestSessionRecordWaitsForViewAfterPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, clock := testkit.StartFakeCluster(t, 1, "t"), &jumpingClock{}
+		s := storekit.Open(t, f, rocketmq.Options{Monotonic: clock.now})
+		repair, results := f.System.FillDisk(), testkit.NewResults(t)
+		s.Change(&store.Change{Kind: store.Remove, Client: "sleeper"}, results, 0)
+		synctest.Wait()
+
+		release := f.System.HoldSessionLog()
+		clock.jump(24 * time.Hour)
+		repair()
+		testutil.WaitUntil(time.Now().Add(3 * time.Second))
+		if len(f.System.Changes(t, "sleeper")) > 0 {
+			t.Error("the record was sent before the node had caught up")
+		}
+
+		release()
+		results.WaitAppended(1)
 	})
 }

@@ -120,7 +120,7 @@ func (l *sessionLog) Begin(n int) error {
 // few records per client.
 func (l *sessionLog) Append(n int, record []byte) {
 	if !l.impairment.silent.Load() {
-		l.queues[n].Writer.Append(systemlog.Record{Data: record})
+		l.queues[n].Writer.Append(systemlog.Record{Data: record, ValidUntil: l.k.producer.SystemTime().Add(sessionlog.MaxRecordAge)})
 	}
 }
 

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
@@ -78,6 +80,14 @@ func (k *Keeper) AppendWill(seq *Sequence, m *store.Message, retain produce.Reco
 
 func (w *willSend) claimWill(m *store.Message) error {
 	log := w.k.sessionLog
+	// A will that is found stored gets its retained record without a new claim, so the log would
+	// not stop a node whose view is from before a long pause.
+	if w.retain != nil {
+		if at := log.CaughtUpWith(w.client); !at.IsZero() && pulse.Elapsed(at, w.k.producer.SystemTime()) > retained.MaxRecordAge {
+			return fmt.Errorf("%w: this node has yet to catch up with the session log", store.ErrUnavailable)
+		}
+	}
+
 	before, _, ok, err := log.WillStatus(w.client, w.id)
 	if err != nil {
 		return err

@@ -58,6 +58,12 @@ func (s *SystemBroker) HoldSessionLog() (release func()) {
 	return func() { s.broker.hold("") }
 }
 
+// FillDisk makes the broker refuse all messages until the returned function is called.
+func (s *SystemBroker) FillDisk() (repair func()) {
+	s.broker.FillDisk()
+	return s.broker.Repair
+}
+
 // SessionLog returns all messages of the session log, including the trimmed ones.
 func (s *SystemBroker) SessionLog() []Sent { return slices.Clone(s.messages(sessionTopic)) }
 
