@@ -387,7 +387,7 @@ func metaKeys() []Key {
 			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in "+
 				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read.",
 			mustAgree),
-		key(ServiceConf, "willGrace", "10s", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
+		key(ServiceConf, "willGrace", "10s", durations(0, MaxWillGrace, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
 			"Grace period in which the clients of a stopped node can reconnect before their wills are published. "+
 				"It starts at the shutdown if other nodes are running, and otherwise at the next startup. "+
 				"With 0, the wills are published immediately.", mustAgree, comparedIf(hasMetaModule)),
@@ -446,3 +446,6 @@ func javaKeys() []Key {
 		"electionTimeoutMs", "snapshotIntervalSecs", "raftServiceName", "scanNum"))
 	return all
 }
+
+// MaxWillGrace is the highest value of willGrace.
+const MaxWillGrace = 24 * time.Hour

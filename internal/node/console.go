@@ -124,6 +124,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.SharedSettings = n.settings.shared.get
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
 		o.ShareBans, o.Retire = n.rocketmq.Bans().Share, n.retireBroker
+		if !n.cfg.Meta.Enabled {
+			o.HasUnreadRetained = n.rocketmq.HasRetainedLog
+		}
 	}
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	// Waiting requests are connections, so they use the half of the heap that has no other share.

@@ -4,6 +4,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
 
 // The tests that run whole nodes are outside this package, because nodetest imports it. This file
@@ -27,3 +28,6 @@ func (n *Node) Metric(name string, labels ...string) int64 {
 
 // ReloadsKeyPairs reports whether the node replaces a certificate only together with its key.
 func (n *Node) ReloadsKeyPairs() bool { return len(n.auth.identities) > 0 || n.console.identity != nil }
+
+// RocketMQOf returns the store of a node of a cluster.
+func RocketMQOf(n *Node) *rocketmq.Store { return n.rocketmq }

@@ -262,7 +262,7 @@ func (n *Node) sessionOptions() session.Options {
 			PublishBytes:    c.Quotas.PublishBytes,
 		},
 	}
-	if n.events != nil && o.Capabilities.Will {
+	if n.events != nil {
 		o.EventWills, o.Directory = n.events, n.store
 	}
 	if n.embedded != nil {

@@ -232,11 +232,12 @@ func RocketMQResources(c *config.Config) cluster.Resources {
 // rocketmqSettings returns the options that follow from the configuration alone.
 func rocketmqSettings(c *config.Config) rocketmq.Options {
 	var listed func(first string) bool
-	if c.Meta.Enabled {
-		listed = router.MayPublish
-	}
 	var retained *retain.Limits
+	// Removing a session ends the grace of its will. A node without wills need not have the other
+	// nodes' willGrace, so it assumes the longest.
+	willGrace := config.MaxWillGrace
 	if c.Meta.Enabled {
+		listed, willGrace = router.MayPublish, c.Meta.WillGrace
 		retained = &retain.Limits{
 			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes,
 			KeepFor: max(config.NegativeIfNever(c.Meta.RetainFor), 0),
@@ -253,7 +254,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: sessionlog.Timers{
 			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout,
-			HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
+			HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: willGrace,
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 

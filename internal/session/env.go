@@ -136,6 +136,12 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	if e.purgesWill(client, principal, w) {
 		return false
 	}
+	// The client is reconnecting. Another node would publish the will after its new messages.
+	if !e.opts.Capabilities.Will && store.KindOf(client) != store.KindEvent {
+		e.log.Warn("dropped a will message because its client connected to a node without wills", "client", client,
+			"topic", w.Topic, "key", "enableMetaModule")
+		return false
+	}
 	if w.Granted {
 		return true
 	}

@@ -85,6 +85,9 @@ func (c *Client) storeEventWill() (connectedAt int64) {
 	m, sum := c.m, sha256.Sum256([]byte(c.id))
 	prefix := store.EventPrefix + base64.RawURLEncoding.EncodeToString(sum[:12])
 	c.publishLostEvents(prefix)
+	if !m.opts.Capabilities.Will {
+		return 0
+	}
 	// Version 0.3 would list the session, and could publish the event after the next connect event.
 	if m.opts.HasOlderNodes != nil && m.opts.HasOlderNodes() {
 		return 0

@@ -108,7 +108,8 @@ type Options struct {
 	// stored before another node announces the client's next connection.
 	AwaitEvents bool
 	// EventWills, if not nil, makes disconnect events survive a crash; see event_will.go. It
-	// requires Capabilities.Will, and Directory, which lists the sessions of Store.
+	// requires Directory, which lists the sessions of Store. Without Capabilities.Will, the node
+	// stores no such events, and only publishes the earlier ones of a client that connects.
 	EventWills EventWills
 	Directory  store.Directory
 	// HasOlderNodes, if not nil, reports whether a node of the previous release shares the store.

@@ -69,10 +69,14 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 }
 
 // publishEarlierWills publishes the wills of the client's earlier connections that are due, and
-// waits until none remain. A non-nil result refuses the CONNECT.
+// waits until none remain. A node without wills withdraws them instead; see willAllowed. A non-nil
+// result refuses the CONNECT.
 func (c *Client) publishEarlierWills() *mqtt.Error {
 	if !c.m.opts.Capabilities.Will {
-		return nil
+		// Such a node serves clean sessions even while it cannot read the session log.
+		if earlier, _ := c.m.opts.Store.EarlierWills(c.id); len(earlier) == 0 {
+			return nil
+		}
 	}
 	if err := c.m.wills.Await(c.id); err != nil {
 		fault := &mqtt.Error{

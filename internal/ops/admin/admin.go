@@ -117,6 +117,9 @@ type Options struct {
 	ConsoleLocal bool
 	// SharedSettings returns the settings that must agree. It is nil on a standalone node.
 	SharedSettings func() SharedSettings
+	// HasUnreadRetained reports whether any node of the cluster has ever had the meta module. It is
+	// nil unless this is a node of a cluster that runs without it.
+	HasUnreadRetained func() bool
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.

@@ -170,6 +170,9 @@ func (a *Admin) findRecord(name, id string) (rec store.Record, err error) {
 	found := false
 	switch {
 	case id == RetainedID:
+		if err := a.checkRetainedView(); err != nil {
+			return rec, err
+		}
 		err = a.eachRetained(name, func(page []store.Record) error {
 			err := a.addPublishers(page[:1])
 			rec, found = page[0], true

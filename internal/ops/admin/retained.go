@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -15,8 +17,9 @@ import (
 
 // RetainedPage is one page of retained messages.
 type RetainedPage struct {
-	Messages []Seen `json:"messages" doc:"The retained messages, sorted by topic."`
-	Next     string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+	Messages []Seen   `json:"messages" doc:"The retained messages, sorted by topic."`
+	Next     string   `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+	Notes    []string `json:"notes,omitempty" doc:"A remark if this node reads no retained messages."`
 }
 
 const (
@@ -28,14 +31,14 @@ const (
 
 // Retained returns a page of the retained messages whose topics match filter.
 func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error) {
-	if err := checkFilter(filter); err != nil {
+	if err := cmp.Or(checkFilter(filter), a.checkRetainedView()); err != nil {
 		return nil, err
 	}
 	cursor, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil {
 		return nil, errBadCursor("after")
 	}
-	p, clock, ends, next := &RetainedPage{Messages: []Seen{}}, a.clock(), a.logEnds(filter), string(cursor)
+	p, clock, ends, next := &RetainedPage{Messages: []Seen{}, Notes: a.RetainedNotes()}, a.clock(), a.logEnds(filter), string(cursor)
 	for left := min(max(limit, 1), MaxPageSize); left > 0; {
 		var recs []store.Record
 		recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight)
@@ -55,6 +58,36 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	}
 	p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
 	return p, nil
+}
+
+const noRetainedView = "this node reads no retained messages, because it has enableMetaModule=false"
+
+// RetainedNotes explains the empty results of a node without the meta module. It returns nil on
+// other nodes.
+func (a *Admin) RetainedNotes() []string {
+	if a.opts.HasUnreadRetained == nil {
+		return nil
+	}
+	return []string{noRetainedView}
+}
+
+// checkRetainedView returns an error if other nodes may serve retained messages that this node
+// cannot see. An empty result would then be wrong.
+func (a *Admin) checkRetainedView() error {
+	if a.opts.HasUnreadRetained == nil || !a.opts.HasUnreadRetained() {
+		return nil
+	}
+
+	err := &Error{Kind: Unavailable, Title: "the retained messages are not available here", Detail: noRetainedView}
+	switch c := a.cluster.Comparison(); {
+	case c != nil && slices.ContainsFunc(c.Differences, func(d Difference) bool { return d.Key == "enableMetaModule" }):
+		err.Hint = "use a node with enableMetaModule=true"
+	case c == nil || !c.Coverage.Complete:
+		err.Hint = "another node may have them, and has not sent its settings; try again, or use a node with enableMetaModule=true"
+	default:
+		return nil
+	}
+	return err
 }
 
 func (a *Admin) addPublishers(retained []store.Record) error {
@@ -103,7 +136,7 @@ func (a *Admin) eachRetained(filter string, f func(page []store.Record) error) e
 
 // CountRetained returns the number of retained messages whose topics match filter.
 func (a *Admin) CountRetained(filter string) (n int, err error) {
-	if err := checkFilter(filter); err != nil {
+	if err := cmp.Or(checkFilter(filter), a.checkRetainedView()); err != nil {
 		return 0, err
 	}
 	err = a.eachRetained(filter, func(page []store.Record) error { n += len(page); return nil })

@@ -45,7 +45,8 @@ func (api *API) retainedRoutes() {
 		Filter string `query:"filter" default:"#" doc:"A topic filter."`
 	}
 	type retainedCount struct {
-		Count int `json:"count" doc:"The number of matching retained messages. Pass it as expect to clear them."`
+		Count int      `json:"count" doc:"The number of matching retained messages. Pass it as expect to clear them."`
+		Notes []string `json:"notes,omitempty" doc:"A remark if this node reads no retained messages."`
 	}
 	route(api, operation{
 		scope: shared,
@@ -54,7 +55,7 @@ func (api *API) retainedRoutes() {
 		errors:  causes{invalid: badFilter, unavailable: storeDown},
 	}, func(_ context.Context, in *countQuery) (retainedCount, error) {
 		n, err := api.admin.CountRetained(in.Filter)
-		return retainedCount{n}, err
+		return retainedCount{n, api.admin.RetainedNotes()}, err
 	})
 	type clearQuery struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`

@@ -39,13 +39,17 @@ func (c *retainedCount) Execute(ctx context.Context, e *Env) error {
 	return printCount(ctx, e, "/retained/count", params("filter", c.Filter))
 }
 
-type counted struct{ Count int }
+type counted struct {
+	Count int
+	Notes []string
+}
 
 func printCount(ctx context.Context, e *Env, path string, query url.Values) error {
 	var found object[counted]
 	if err := e.API.Get(ctx, path, query, &found); err != nil {
 		return err
 	}
+	e.notes(found.value.Notes)
 	return e.report(found, "%d", found.value.Count)
 }
 
@@ -82,6 +86,7 @@ func (c *retainedClear) Execute(ctx context.Context, e *Env) error {
 	if err := e.API.Get(ctx, "/retained/count", query, &found); err != nil {
 		return err
 	}
+	e.notes(found.Notes)
 	if found.Count == 0 {
 		return e.report(map[string]int{"cleared": 0}, "no retained messages match %q", c.Filter)
 	}

@@ -42,6 +42,8 @@ type Options struct {
 	IsBanned func(client, user string) bool
 	// CheckRetain clears the RETAIN flag of a message that cannot be retained.
 	CheckRetain func(*store.Message)
+	// LeaveRetained means that this node retains no messages, but other nodes may.
+	LeaveRetained bool
 }
 
 // Stats count the messages that this node has handled.

@@ -26,6 +26,9 @@ const (
 	// does not own the partition publishes it. The owner may be overloaded, or a process that only
 	// runs an import.
 	stallTimeout = 2 * time.Second
+	// takeoverTimeout is how long a node that cannot retain a message leaves it to the others. They
+	// need up to two checks of stallTimeout to notice, and then have to claim it.
+	takeoverTimeout = 5 * stallTimeout
 	// lookBack is how far before the first known message a read begins, in milliseconds. A message
 	// with a short delay may be stored after its due time, and TakeEarliest reports it a moment
 	// after it has become visible. Starting even earlier would step over many deleted keys.
@@ -59,6 +62,12 @@ type partition struct {
 	// after is the key behind which this run continues once it has skipped many held messages, so
 	// that it does not read them again for every page.
 	after string
+	// left is the first due message that this node leaves to the others; see awaitsTakeover.
+	left struct {
+		key     string
+		since   int64 // Unix milliseconds
+		checked bool  // whether this run has reached it
+	}
 }
 
 // streamOf identifies the messages that must stay in order with d.
@@ -161,11 +170,25 @@ func (p *partition) isStalled() bool {
 	return p.head != "" && p.head == previous
 }
 
+// awaitsTakeover reports whether a due message waits for a node that can retain it. The partition
+// then looks stalled to the other nodes, which take it over. The timeout starts again whenever they
+// publish the first such message, so it passes only if no node does.
+func (p *partition) awaitsTakeover(d *store.Delayed, now int64) bool {
+	if !p.opts.LeaveRetained || !d.Message.Retain {
+		return false
+	}
+	if !p.left.checked && p.left.key != d.Key {
+		p.left.key, p.left.since = d.Key, now
+	}
+	p.left.checked = true
+	return now-max(p.left.since, d.Due) < takeoverTimeout.Milliseconds()
+}
+
 // publishDue publishes the partition's messages until none is due, except in the streams that are
 // held.
 func (p *partition) publishDue() {
 	defer p.busy.Store(false)
-	p.held, p.after = map[uint64]bool{}, ""
+	p.held, p.after, p.left.checked = map[uint64]bool{}, "", false
 	defer func() { p.held = nil }()
 	helping := !p.opts.Store.OwnsPartition(p.number)
 	if helping && !p.isStalled() {
@@ -206,6 +229,8 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 			return true
 		}
 		if d.Unavailable {
+			p.hold(d, nil)
+		} else if p.awaitsTakeover(d, now) {
 			p.held[p.streamOf(d)] = true
 		}
 		if p.held[p.streamOf(d)] {
@@ -325,9 +350,13 @@ func (p *partition) decide(d *store.Delayed) (*store.Message, *atomic.Int64) {
 	return m, &p.stats.Published
 }
 
-// hold stops d's stream until the next run. err is nil if another node is in the way.
+// hold stops d's stream until the next run. err is nil if there is nothing to log, as when another
+// node is in the way.
 func (p *partition) hold(d *store.Delayed, err error) {
 	p.held[p.streamOf(d)] = true
+	if d.Key == p.left.key { // the same cause may have kept the other nodes from publishing it
+		p.left.key = ""
+	}
 	if err != nil && !errors.Is(err, errAbandoned) {
 		p.opts.Log.Warn("failed to publish a delayed message; will retry", "client", d.Publisher, "topic", d.Message.Topic, "err", err)
 	}

@@ -16,6 +16,9 @@ func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 	_ = s.SessionLog().EachSubscription(visit)
 }
 
+// HasRetainedLog reports whether any node has created the retained message log.
+func (s *Store) HasRetainedLog() bool { return s.registry.HasRetainedLog() }
+
 // BrokerState is the state of a RocketMQ broker as seen by this node.
 type BrokerState struct {
 	Name, Address string

@@ -65,7 +65,7 @@ func (k *Keeper) AppendWill(seq *Sequence, m *store.Message, retain produce.Reco
 	}
 	w := &willSend{k: k, seq: seq, client: m.Client, id: m.WillID, topic: m.Topic, retain: retain, done: done, token: token}
 	if m.Withdrawn {
-		k.sessionLog.WithdrawWill(w.client, w.id, willCompletion{w: w})
+		w.withdraw()
 		return
 	}
 	if seq.isBroken() {
@@ -76,6 +76,30 @@ func (k *Keeper) AppendWill(seq *Sequence, m *store.Message, retain produce.Reco
 	if err := w.claimWill(m); err != nil {
 		w.fail(err)
 	}
+}
+
+// withdraw removes the will without publishing it. A client's will is claimed first, and stays
+// pending if another node is publishing it, so that the client's next CONNECT waits for it.
+func (w *willSend) withdraw() {
+	log, done := w.k.sessionLog, willCompletion{w: w}
+	if store.IsDelayedKey(w.client) {
+		log.WithdrawWill(w.client, w.id, done)
+		return
+	}
+
+	notify := func(err error) { w.notify(store.Position{}, err) }
+	claim, _, ok, err := log.WillStatus(w.client, w.id)
+	if err != nil || !ok {
+		notify(err)
+		return
+	}
+	log.ClaimWill(w.client, w.id, claim, claim, onSuccess(notify, func() {
+		if _, mine, _, err := log.WillStatus(w.client, w.id); !mine {
+			notify(err)
+			return
+		}
+		log.WillSent(w.client, w.id, done)
+	}))
 }
 
 func (w *willSend) claimWill(m *store.Message) error {

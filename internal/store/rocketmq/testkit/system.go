@@ -43,6 +43,9 @@ func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
 	return s
 }
 
+// Addr returns the broker's address.
+func (s *SystemBroker) Addr() string { return s.broker.Server.Addr() }
+
 // Pulls returns the number of pulls of a system topic that the broker has received.
 func (s *SystemBroker) Pulls(topic string) int {
 	s.broker.Mu.Lock()
