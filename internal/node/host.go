@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Host replaces the machine's network and disk, so that a test can run a whole node on the fake
@@ -18,7 +20,7 @@ type Host struct {
 	Dial dialFunc
 	// Disk holds the embedded store. The other files in dataDir stay on the real disk.
 	Disk vfs.FS
-	// Wall is the system clock of a standalone node, as its store.Clock sees it.
+	// Wall is the system clock as the store sees it.
 	Wall func() time.Time
 	// MaxEvents, if not 0, lowers the number of events of each kind that the console keeps, so that
 	// a small fleet reaches that limit.
@@ -26,3 +28,6 @@ type Host struct {
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// Store lets a test see what the API hides, such as the sessions that only hold a will.
+func (n *Node) Store() (store.Store, store.Directory) { return n.store, n.store }

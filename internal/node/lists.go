@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -52,7 +51,7 @@ func storedLists() []storedList {
 }
 
 func (n *Node) openBans(path string) (err error) {
-	n.bans, err = ban.Open(path, time.Now)
+	n.bans, err = ban.Open(path, n.now)
 	return err
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 func TestSessionsOfADeadNodeExpire(t *testing.T) {
-	for _, behind := range []time.Duration{0} {
+	for _, behind := range []time.Duration{0, 8 * time.Hour} {
 		testutil.Simulate(t, fmt.Sprint("the broker is behind by ", behind), func(t *testing.T) {
 			c := startUnevenCluster(t)
 			c.System.Backdate(behind)

@@ -33,6 +33,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
@@ -49,12 +50,13 @@ type Node struct {
 	auth       *authenticators
 	bans       *ban.List
 	users      *users.List
-	authorizer *hook.Permissions // nil unless httpAclUrl is set
-	client     *remoting.Client  // RocketMQ client; nil when standalone
-	embedded   *local.Store      // nil on RocketMQ
-	rocketmq   *rocketmq.Store   // nil when standalone
-	store      storage           // either embedded or rocketmq
-	events     *events.Log       // nil if client events are disabled
+	authorizer *hook.Permissions  // nil unless httpAclUrl is set
+	client     *remoting.Client   // RocketMQ client; nil when standalone
+	embedded   *local.Store       // nil on RocketMQ
+	rocketmq   *rocketmq.Store    // nil when standalone
+	steady     *store.SteadyClock // nil when standalone
+	store      storage            // either embedded or rocketmq
+	events     *events.Log        // nil if client events are disabled
 	tracing    *tracing
 	router     *router.Router
 	sessions   *session.Manager
@@ -270,6 +272,7 @@ func (n *Node) sessionOptions() session.Options {
 		o.Now, o.Clock = n.embedded.Now, n.clock()
 	}
 	if n.rocketmq != nil {
+		o.Now = n.steady.Now
 		o.HasOlderNodes = n.rocketmq.SessionLog().HasOlderNodes
 		proxies := n.rocketmq.Java() // clients can move between this node and Java proxies
 		o.Missed, o.Unacknowledged, o.SavePositions = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets

@@ -109,7 +109,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			}
 		case now := <-poll.C:
 			n.applyFiles(n.auth.files.Poll(now))
-			n.sessions.ExpireLogins(now)
+			n.sessions.ExpireLogins(n.now())
 			n.users.ExpirePasswords()
 			banned = n.bans.Changed()
 		case <-n.damageFound():
@@ -128,6 +128,9 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 
 func (n *Node) sweepLists() {
 	n.checkLists()
+	if n.steady != nil && !n.steady.IsVerified() { // a wrong clock would delete bans
+		return
+	}
 	if err := n.bans.Sweep(); err != nil {
 		n.log.Warn("failed to compact the list of bans", "err", err)
 	}

@@ -77,6 +77,7 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 		}
 	}()
 	if n.client != nil {
+		n.steady = store.NewSteadyClock(n.control.Host.Wall)
 		err = checkReservedTopics(n.cfg)
 		if err != nil {
 			return err
@@ -146,7 +147,15 @@ func (n *Node) clock() *store.Clock {
 	if n.embedded != nil {
 		return n.embedded.Clock()
 	}
-	return store.NewClock(time.Now, time.Now)
+	return store.NewClock(n.now, n.now)
+}
+
+// now returns the system time, except while a node of a cluster does not trust its system clock.
+func (n *Node) now() time.Time {
+	if n.steady != nil {
+		return n.steady.Now()
+	}
+	return time.Now()
 }
 
 // closeStore closes the store, if it was opened.
@@ -217,7 +226,7 @@ func localOptions(n *Node) local.Options {
 
 func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o := rocketmqSettings(n.cfg)
-	o.Client, o.Problems, o.Context, o.Logger = n.client, n.problems, ctx, n.log
+	o.Client, o.Problems, o.Context, o.Logger, o.Steady = n.client, n.problems, ctx, n.log, n.steady
 	o.Step = func(step string) { n.noteStep(ctx, step) }
 	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
 	return o

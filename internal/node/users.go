@@ -14,7 +14,7 @@ import (
 )
 
 func (n *Node) openUsers(path string) (err error) {
-	o := users.Options{Path: path, MaxBytes: n.cfg.MemoryBudget().Users, Now: n.control.Host.Wall}
+	o := users.Options{Path: path, MaxBytes: n.cfg.MemoryBudget().Users, Now: n.now}
 	if n.embedded != nil {
 		o.Clock = n.clock()
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -38,17 +39,25 @@ func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 
 // setImpaired is the store.Events.Impaired callback. The clients are treated as in a shutdown, so
 // their wills wait for Options.WillGrace.
-func (m *Manager) setImpaired(impaired bool) {
+func (m *Manager) setImpaired(cause store.Impairment) {
 	var clients []*Client
 	m.mu.Lock()
-	m.impaired = impaired
-	if impaired {
+	m.impaired = cause
+	if cause != store.NotImpaired {
 		clients = m.allClientsLocked()
 	}
 	m.mu.Unlock()
 	for _, c := range clients {
-		c.end(mqtt.ServerShuttingDown, nodeImpaired)
+		c.end(mqtt.ServerShuttingDown, impairedReason(cause))
 	}
+}
+
+// impairedReason returns the reason string for the clients of an impaired node.
+func impairedReason(cause store.Impairment) string {
+	if cause == store.WrongClock {
+		return wrongClock
+	}
+	return nodeImpaired
 }
 
 // beginShutdown makes the Manager refuse new clients, and returns the existing ones.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Manager owns the connected sessions and the shared subscription groups of this node.
@@ -38,7 +39,7 @@ type Manager struct {
 	// by client ID, from before CONNACK until the end of the connection is stored
 	clients  map[string]*Client
 	closing  bool
-	impaired bool // see store.Events.Impaired
+	impaired store.Impairment
 
 	ticked   atomic.Int64 // counts the ticks, for tests
 	recorded []*Client    // reused by checkpoint

@@ -103,7 +103,7 @@ func severity(e *mqtt.Error) slog.Level {
 	switch e.Reason {
 	case noWills, storeFailed:
 		return slog.LevelError
-	case shuttingDown, nodeImpaired:
+	case shuttingDown, nodeImpaired, wrongClock:
 		return slog.LevelInfo
 	}
 	return slog.LevelWarn
@@ -127,6 +127,7 @@ const (
 	takenElsewhere        = "the client connected to another node"
 	declaredDead          = "the other nodes declared this node dead"
 	nodeImpaired          = "this node has lost part of RocketMQ; connect to another one"
+	wrongClock            = "this node's clock is wrong; connect to another one"
 	noWills               = "will messages are disabled"
 	noRetained            = "retained messages are disabled"
 	storeFailed           = "the store is not available"

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // noteTakeover records a takeover of the client ID of c, and logs a warning if takeovers repeat.
@@ -53,15 +54,15 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		m.mu.Lock()
 		old := m.clients[c.id]
 		closing, impaired := m.closing, m.impaired
-		if old == nil && !closing && !impaired {
+		if old == nil && !closing && impaired == store.NotImpaired {
 			m.clients[c.id] = c
 		}
 		m.mu.Unlock()
 		switch {
 		case closing:
 			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
-		case impaired:
-			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: nodeImpaired}
+		case impaired != store.NotImpaired:
+			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: impairedReason(impaired)}
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:

@@ -9,8 +9,8 @@ import (
 //
 // Every time in this package is a store time, in Unix milliseconds. Every time that a client, an
 // operator or an export sends or receives is a wall time, as the system clock shows it. On RocketMQ
-// the two are the same. The embedded store ignores steps of the system clock, so they can be
-// decades apart.
+// both come from a SteadyClock. The embedded store ignores steps of the system clock, so they can
+// be decades apart.
 //
 // Conversions use the current difference, which preserves ages: a message that was stored a minute
 // before NTP corrected the clock from 1970 is shown as a minute old. A Clock is safe for concurrent

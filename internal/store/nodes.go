@@ -32,3 +32,13 @@ type NodeRecord struct {
 	// node can time out in one queue and stay alive in the others.
 	TimedOut time.Time
 }
+
+// Impairment is the reason why a node leaves its work to the others.
+type Impairment byte
+
+// The values of Impairment.
+const (
+	NotImpaired Impairment = iota
+	LostBroker             // it cannot use a RocketMQ broker that other nodes can
+	WrongClock             // its clock differs from the clocks of the brokers and the other nodes
+)

@@ -313,9 +313,9 @@ type Events struct {
 	OwnerChanged func(client string)
 	// Orphaned, if set, replaces OwnerChanged when the cause is that this node was declared dead.
 	Orphaned func(client string)
-	// Impaired is called with true when this node cannot use a part of the store that other nodes
-	// can. The broker must disconnect its clients, and refuse new ones until the call with false.
-	Impaired func(impaired bool)
+	// Impaired is called when this node has to leave its work to the others. The broker must
+	// disconnect its clients, and refuse new ones until the call with NotImpaired.
+	Impaired func(cause Impairment)
 	// GroupChanged is called when this node's assignment in a shared subscription group may have
 	// changed, even if the node has no members in that group. Only a clustered store calls it.
 	GroupChanged func(filter string)

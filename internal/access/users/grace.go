@@ -60,7 +60,8 @@ func (l *List) watchGrace(e entry) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.ends, f.name)
-	for _, o := range l.stillValid(f.old) {
+	// This includes the passwords that seem to have ended, because the clock may yet be corrected.
+	for _, o := range f.old {
 		if g.ends == nil {
 			g.ends = map[string][]int64{}
 		}

@@ -163,7 +163,8 @@ type Admin struct {
 // New returns an Admin for a running node. The caller must call Close.
 func New(o Options) *Admin {
 	o.Problems = o.Problems.Scope()
-	a := &Admin{opts: o, publishLog: throttle.New(o.Log, time.Minute, time.Now), replies: newReplies(&o), claims: newClaimLog(&o)}
+	a := &Admin{opts: o, publishLog: throttle.New(o.Log, time.Minute, time.Now), replies: newReplies(&o)}
+	a.claims = newClaimLog(&o, o.Sessions.Now)
 	a.reserved.clients = map[string]map[string]bool{}
 	a.addProblemSources()
 	a.startPurging()

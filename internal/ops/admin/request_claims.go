@@ -64,6 +64,7 @@ type claimLog struct {
 	store store.Log
 	log   *throttle.Logger
 	node  uint64
+	now   func() time.Time // the store time
 
 	reader *semaphore.Weighted // admits one request to the fields below
 	next   map[store.Queue]int64
@@ -71,9 +72,9 @@ type claimLog struct {
 	others map[uint64]storedClaim // by ID
 }
 
-func newClaimLog(o *Options) *claimLog {
+func newClaimLog(o *Options, now func() time.Time) *claimLog {
 	return &claimLog{
-		store: o.Store, log: throttle.New(o.Log, time.Minute, time.Now), node: rand.Uint64(),
+		store: o.Store, log: throttle.New(o.Log, time.Minute, time.Now), node: rand.Uint64(), now: now,
 		reader: semaphore.NewWeighted(1), next: map[store.Queue]int64{}, others: map[uint64]storedClaim{},
 	}
 }
@@ -81,7 +82,7 @@ func newClaimLog(o *Options) *claimLog {
 func (l *claimLog) newClaim(c *call) claim {
 	return claim{
 		Node: l.node, ID: rand.Uint64(), Topic: hashName(c.ResponseTopic), Client: hashName(c.Client),
-		Expires: time.Now().Add(claimTimeout + c.Timeout).UnixMilli(),
+		Expires: l.now().Add(claimTimeout + c.Timeout).UnixMilli(),
 	}
 }
 
@@ -150,7 +151,7 @@ func (l *claimLog) findRival(ctx context.Context, mine *storedClaim) (err error)
 		return err
 	}
 	defer l.reader.Release(1)
-	now := time.Now().UnixMilli()
+	now := l.now().UnixMilli()
 	if now-l.readAt > maxClaimAge {
 		clear(l.next)
 	}

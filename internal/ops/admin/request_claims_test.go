@@ -21,7 +21,7 @@ func TestClaimsEnd(t *testing.T) {
 		testutil.Must(t, err)
 		defer func() { testutil.Must(t, s.Close()) }()
 		o := &Options{Store: s, Log: log}
-		here, there := newClaimLog(o), newClaimLog(o)
+		here, there := newClaimLog(o, time.Now), newClaimLog(o, time.Now)
 		request := func(name, client string) *call {
 			return &call{Request: &Request{Message: Message{ResponseTopic: name}, Client: client, Timeout: time.Second}}
 		}
@@ -62,7 +62,7 @@ func TestClaimsWithIncompleteScan(t *testing.T) {
 		testutil.Must(t, err)
 		defer func() { testutil.Must(t, s.Close()) }()
 		o := &Options{Store: s, Log: log}
-		here, there := newClaimLog(o), newClaimLog(o)
+		here, there := newClaimLog(o, time.Now), newClaimLog(o, time.Now)
 		request := &call{Request: &Request{Message: Message{ResponseTopic: "a"}, Timeout: time.Minute}}
 		testutil.Must(t, there.acquire(t.Context(), there.newClaim(request), "a"))
 

@@ -92,9 +92,9 @@ func (p *partition) contains(d *store.Delayed) bool {
 func (p *partition) isLeftBehind(d *store.Delayed) bool {
 	since, seen := p.spent[d.Key]
 	if !seen && len(p.spent) < maxSkipped {
-		p.spent[d.Key] = p.opts.Now()
+		p.spent[d.Key] = time.Now()
 	}
-	return len(p.added) == 1 || (seen && p.opts.Now().Sub(since) >= retryInterval)
+	return len(p.added) == 1 || (seen && time.Since(since) >= retryInterval)
 }
 
 // takeEarliest is store.Delays.TakeEarliest, with a separate result for each partition.
@@ -140,7 +140,7 @@ func (s *Scheduler) Run(interval time.Duration) {
 			continue
 		}
 		tick.Reset(syncutil.UntilTick(interval))
-		now := s.opts.Now()
+		now := time.Now() // unlike the store time, it is never corrected
 		for i := range partitions {
 			if p := &partitions[i]; !p.busy.Load() && p.isDue(now) {
 				p.busy.Store(true)
@@ -156,14 +156,15 @@ func (p *partition) isDue(now time.Time) bool {
 	if !now.Before(p.rescanAt) {
 		p.next, p.rescanAt, p.spent = 0, now.Add(rescanInterval), map[string]time.Time{}
 	}
-	return p.next <= now.UnixMilli() && !now.Before(p.retryAt) && (!now.Before(p.checkAt) || p.opts.Store.OwnsPartition(p.number))
+	hasDue := p.next <= p.opts.Now().UnixMilli()
+	return hasDue && !now.Before(p.retryAt) && (!now.Before(p.checkAt) || p.opts.Store.OwnsPartition(p.number))
 }
 
 // isStalled reports whether the owner of the partition has made no progress since the previous
 // call.
 func (p *partition) isStalled() bool {
 	previous := p.head
-	p.head, p.checkAt = "", p.opts.Now().Add(stallTimeout)
+	p.head, p.checkAt = "", time.Now().Add(stallTimeout)
 	if page, _ := p.readPage(1); len(page) > 0 { // the owner logs errors
 		p.head = page[0].Key
 	}
@@ -205,7 +206,7 @@ func (p *partition) publishDue() {
 		more = len(page) > 0 && (helping || p.opts.Store.OwnsPartition(p.number))
 	}
 	if err != nil || len(p.held) > 0 {
-		p.retryAt = p.opts.Now().Add(retryInterval)
+		p.retryAt = time.Now().Add(retryInterval)
 	}
 }
 

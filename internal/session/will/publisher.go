@@ -42,11 +42,11 @@ const maxListed = 1000
 
 // Publisher publishes the wills that the store reports as due.
 type Publisher struct {
-	opts      Options
-	graceEnds time.Time
-	slots     chan struct{} // holds a token for each will in flight
-	running   sync.WaitGroup
-	failures  atomic.Int64 // number of attempts that left their will pending
+	opts     Options
+	started  time.Time
+	slots    chan struct{} // holds a token for each will in flight
+	running  sync.WaitGroup
+	failures atomic.Int64 // number of attempts that left their will pending
 
 	closeMu sync.Mutex // held while PublishNow or Await starts to publish a will; taken before mu
 	closing bool
@@ -58,14 +58,15 @@ type Publisher struct {
 // NewPublisher returns a Publisher. The caller has to call PublishDue regularly.
 func NewPublisher(opts Options) *Publisher {
 	return &Publisher{
-		opts: opts, graceEnds: opts.Now().Add(opts.Grace),
+		opts: opts, started: opts.Now(),
 		slots: make(chan struct{}, maxInFlight), inFlight: map[string][]*willInFlight{},
 	}
 }
 
 // InGrace reports whether the node is within the grace period after startup, in which clients that
-// were connected before the restart may still reconnect.
-func (p *Publisher) InGrace() bool { return p.opts.Now().Before(p.graceEnds) }
+// were connected before the restart may still reconnect. A clock that is set back by hours does not
+// extend the period.
+func (p *Publisher) InGrace() bool { return p.opts.Now().Sub(p.started).Abs() < p.opts.Grace }
 
 // BeginShutdown stops PublishNow and Await from publishing more wills. PublishDue is not affected.
 func (p *Publisher) BeginShutdown() {

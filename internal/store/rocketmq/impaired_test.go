@@ -28,7 +28,7 @@ func startHostedStore(t *testing.T, f *testkit.FakeCluster) *hostedStore {
 	s.Store, err = Open(Options{Client: client, Dir: t.TempDir(), Logger: testkit.Logger()})
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, s.Close()) })
-	s.Start(store.Events{Impaired: func(bool) { s.impairments.Add(1) }})
+	s.Start(store.Events{Impaired: func(store.Impairment) { s.impairments.Add(1) }})
 	return s
 }
 

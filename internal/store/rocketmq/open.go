@@ -42,7 +42,7 @@ func Open(o Options) (*Store, error) {
 	}
 	var node [8]byte
 	_, _ = rand.Read(node[:]) // Reading random bytes never fails.
-	s := &Store{opts: o, client: o.Client, ids: ids, node: hex.EncodeToString(node[:]), log: throttle.New(o.Logger, time.Second, o.Clock)}
+	s := &Store{opts: o, client: o.Client, ids: ids, node: hex.EncodeToString(node[:]), log: throttle.New(o.Logger, time.Second, time.Now)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.bans = s.keepBans()
@@ -83,7 +83,7 @@ func Open(o Options) (*Store, error) {
 func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
-		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Clock,
+		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Steady.SystemTime,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
 		NeverFailOver: o.NeverFailOver, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
@@ -133,7 +133,7 @@ func (s *Store) build() {
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,
-		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic, RequireSendOK: o.RequireSendOK,
+		Logger: o.Logger, Steady: o.Steady, Clock: o.Clock, Monotonic: o.Monotonic, RequireSendOK: o.RequireSendOK,
 		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newSystemLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
 		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade, ViewBytes: o.Memory.SessionView, MaxPendingBytes: o.Memory.PendingChanges,
 	})
@@ -233,7 +233,7 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	o := &s.opts
 	return retain.Open(ctx, retain.Options{
 		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer,
-		Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
+		Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock, MayExpire: o.Steady.IsVerified,
 		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newSystemLog, QueueFailover: o.QueueFailover,
 		MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2, ViewBytes: o.Memory.RetainedView,
 		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SessionLog().Chosen,

@@ -93,7 +93,10 @@ type Options struct {
 	IndexRunRecords int // IndexRunRecords is passed to index.Options.MemtableRecords.
 	// Address is the IP address that is embedded in message IDs [127.0.0.1].
 	Address netip.Addr
-	Clock   func() time.Time
+	// Steady is this node's clock, which the store compares with the others and sets [a new one].
+	Steady *store.SteadyClock
+	// Clock is the time by which data expires. Only tests set it [Steady.Now].
+	Clock func() time.Time
 
 	Bans  notes.List    // the ban list to share with the other nodes [none]
 	Users userlist.List // may be nil
@@ -153,8 +156,11 @@ func (o Options) withDefaults() Options {
 	if o.Step == nil {
 		o.Step = func(string) {}
 	}
+	if o.Steady == nil {
+		o.Steady = store.NewSteadyClock(nil)
+	}
 	if o.Clock == nil {
-		o.Clock = time.Now
+		o.Clock = o.Steady.Now
 	}
 	if o.Monotonic == nil {
 		o.Monotonic = time.Now

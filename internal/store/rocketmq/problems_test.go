@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
@@ -32,7 +33,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	go func() {
 		s, err := Open(Options{
 			Client: client, Dir: t.TempDir(), Logger: log, Problems: problems, Context: t.Context(), RouteInterval: 300 * time.Millisecond,
-			Clock: func() time.Time { return time.Now().Add(-10 * time.Minute) },
+			Steady: store.NewSteadyClock(func() time.Time { return time.Now().Add(-10 * time.Minute) }),
 		})
 		if err != nil {
 			t.Error(err)

@@ -55,6 +55,8 @@ type Options struct {
 	Shared func(filter string)
 	// Now returns the current time, including a monotonic clock reading [time.Now].
 	Now func() time.Time
+	// Clock returns this node's store time [that of the log].
+	Clock func() time.Time
 	// Failed is called once if the view cannot be written. No records are applied after that. It
 	// must not block.
 	Failed func(error)

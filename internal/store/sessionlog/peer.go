@@ -28,6 +28,8 @@ type peer struct {
 	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
 	lastAccepted     time.Time // when its last new heartbeat was read
 	lastFenceAttempt time.Time // when this process last appended a fence for it
+
+	clock store.ClockReading // its system clock; see noteClocksLocked
 }
 
 // rules is the version of the validation rules that this code implements. Nodes of different

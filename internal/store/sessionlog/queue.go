@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // queue holds this node's read progress in one queue, and what it knows about the nodes that write
@@ -41,6 +43,8 @@ type queue struct {
 	grace      outageGrace
 	snapshots  snapshots
 	admission  admission
+
+	brokerClock store.ClockReading // the store time of the last heartbeat, once atEnd is set
 
 	requiredSnapshot int64 // see RequireSnapshot
 

@@ -165,6 +165,9 @@ func (qu *queue) applyLocked(entries []Entry, next int64, bookmark []byte) ([]re
 		if err := qu.applyRecordLocked(x, &rec); err != nil {
 			return nil, fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, qu.number, err)
 		}
+		if rec.kind == kindHeartbeat && qu.atEnd {
+			qu.noteClocksLocked(rec.node, en, x.now)
+		}
 		writes = writes || (rec.beginsSnapshot && rec.mine)
 		read = append(read, rec)
 		// While no node serves clients, a migration keeps the keys that it cannot recover.

@@ -181,7 +181,7 @@ func (f *willFinder) WillStatus(client string, id uint64) (claim Claim, mine, ok
 // mustWait reports whether a session's will or expiry has to wait, although it has been due since
 // the given time. Either its queue is unavailable, or its node died so recently that the client may
 // still reconnect.
-func (f *willFinder) mustWait(key string, _ int64, now time.Time) (bool, error) {
+func (f *willFinder) mustWait(key string, due int64, now time.Time) (bool, error) {
 	if !f.writer.isWritable(key) {
 		return true, nil
 	}
@@ -193,8 +193,9 @@ func (f *willFinder) mustWait(key string, _ int64, now time.Time) (bool, error) 
 	qu := f.queues.of(key)
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
-	p := qu.peers[uint64(session.Run)]
-	return session.WillDue != 0 && p != nil && p.fenced && f.writer.isInGrace(qu.number, p, now.UnixMilli()), nil
+	p, brokerNow := qu.peers[uint64(session.Run)], qu.brokerTimeLocked(now)
+	inGrace := session.WillDue != 0 && p != nil && p.fenced && f.writer.isInGrace(qu.number, p, brokerNow)
+	return inGrace || due > brokerNow, nil
 }
 
 // Expired lists up to max client IDs whose sessions have expired by the given time. The sessions

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -31,9 +32,9 @@ const (
 	// clockRetryInterval is the delay before a failed clock check is retried. It is still long,
 	// because the account may simply lack the permission.
 	clockRetryInterval = time.Minute
-	// maxClockSkew is the clock difference that is reported as a problem. It is far above the error
+	// MaxClockSkew is the clock difference that is reported as a problem. It is far above the error
 	// of the measurement, which includes the request's latency and a second of rounding.
-	maxClockSkew = time.Minute
+	MaxClockSkew = time.Minute
 
 	// typeCheckInterval is the interval between checks of one topic's message type. Only an
 	// operator changes the type, so this is rare.
@@ -55,7 +56,7 @@ type checker struct {
 
 // clockCheck is the last request for a broker's clock.
 type clockCheck struct {
-	askedAt  time.Time
+	asked    store.ClockReading // of the system clock
 	answered atomic.Bool
 }
 
@@ -82,25 +83,29 @@ func (c *Cluster) WatchProblems() {
 func (c *checker) checkBroker(b *Broker) {
 	b.update(func(j *judge, now time.Time) { j.verify(pings, now) })
 
-	if j := b.snapshot(); j.isAnswering() && c.clocks[b].isOutdated(j) {
-		check := &clockCheck{askedAt: time.Now()}
+	now := store.ClockReading{Time: c.cluster.SystemTime(), At: time.Now()}
+	if j := b.snapshot(); j.isAnswering() && c.clocks[b].isOutdated(j, now) {
+		check := &clockCheck{asked: now}
 		c.clocks[b] = check
 		c.cluster.Tasks.Go(func() { c.checkClock(b, check) })
 	}
 }
 
 // isOutdated reports whether the check, which may be nil, has to be repeated.
-func (k *clockCheck) isOutdated(j *judge) bool {
+func (k *clockCheck) isOutdated(j *judge, now store.ClockReading) bool {
 	switch {
-	case k == nil:
+	case k == nil, now.HasStepped(k.asked):
 		return true
-	case j.movedAt.After(k.askedAt), j.of[pings].recoveredAt.After(k.askedAt):
+	case j.movedAt.After(k.asked.At), j.of[pings].recoveredAt.After(k.asked.At):
 		return true // The broker may have restarted with a different clock.
 	case k.answered.Load():
-		return time.Since(k.askedAt) >= clockCheckInterval
+		return time.Since(k.asked.At) >= clockCheckInterval
 	}
-	return time.Since(k.askedAt) >= clockRetryInterval
+	return time.Since(k.asked.At) >= clockRetryInterval
 }
+
+// SystemTime returns the time of this node's system clock, which may be wrong.
+func (c *Cluster) SystemTime() time.Time { return c.opts.Clock() }
 
 // checkClock compares a broker's clock with this node's clock.
 func (c *checker) checkClock(b *Broker, check *clockCheck) {
@@ -117,7 +122,7 @@ func (c *checker) checkClock(b *Broker, check *clockCheck) {
 	}
 
 	t := c.cluster.opts.Problems
-	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
+	if ahead := found.Sub(c.cluster.SystemTime()); ahead.Abs() >= MaxClockSkew {
 		raise(t, health.RocketMQClockSkewed, addr, "", "broker", b.Name, "address", addr, "ahead", ahead.Round(time.Minute))
 	} else {
 		t.Clear(health.RocketMQClockSkewed, addr)

@@ -100,7 +100,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 		all := []Finding{
 			{Text: fmt.Sprintf("broker %s at %s: %v, RocketMQ %s", name, addr, took.Round(time.Millisecond), state["brokerVersionDesc"])},
 		}
-		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= maxClockSkew {
+		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= MaxClockSkew {
 			all = append(all, Finding{
 				LevelError, fmt.Sprintf("the clock of broker %s differs from the local clock by %v",
 					name, time.Until(found).Round(time.Minute)), health.RocketMQClockSkewed.Hint,

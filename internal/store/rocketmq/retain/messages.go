@@ -59,6 +59,8 @@ type Options struct {
 	Stats    *Stats
 	Logger   *slog.Logger
 	Clock    func() time.Time
+	// MayExpire reports whether Clock is reliable enough to delete messages by it.
+	MayExpire func() bool
 
 	Topic string // RocketMQ topic of the retained message log
 	Dir   string // parent directory of this node's view
@@ -170,7 +172,9 @@ func (l *Messages) runTimers() {
 		var err error
 		select {
 		case <-sweep.C:
-			swept, err = l.view.Sweep(swept)
+			if l.opts.MayExpire() {
+				swept, err = l.view.Sweep(swept)
+			}
 		case <-flush.C:
 			err = l.view.Flush()
 		case <-l.ctx.Done():

@@ -48,6 +48,7 @@ type Options struct {
 	Stats    *Stats
 	Logger   *slog.Logger
 
+	Steady    *store.SteadyClock // set by the Keeper
 	Clock     func() time.Time
 	Monotonic func() time.Time // the clock that is used to detect pauses of this process
 
@@ -102,7 +103,10 @@ func (k *Keeper) Open(ctx context.Context) error {
 }
 
 // Start sets the callbacks for changes of session ownership and of shared subscription groups.
-func (k *Keeper) Start(e store.Events) { k.sessionLog.events.Store(&e) }
+func (k *Keeper) Start(e store.Events) {
+	k.sessionLog.events.Store(&e)
+	k.sessionLog.awaitDeparture()
+}
 
 // Failed implements store.Store.
 func (k *Keeper) Failed() <-chan struct{} { return k.sessionLog.failed }

@@ -27,7 +27,12 @@ const (
 )
 
 // reachStatus is what a node announces. Brokers are identified by cluster.Broker.LogID.
-type reachStatus struct{ failing, working []uint64 }
+type reachStatus struct {
+	failing, working []uint64
+	// idle means that the process takes no clients, because it is starting, leaving, or only runs
+	// an import or export. Version 0.6 neither writes nor reads it.
+	idle bool
+}
 
 func (s reachStatus) encode() (b []byte) {
 	for _, list := range [][]uint64{s.failing, s.working} {
@@ -35,6 +40,9 @@ func (s reachStatus) encode() (b []byte) {
 		for _, id := range list {
 			b = binary.AppendUvarint(b, id)
 		}
+	}
+	if s.idle {
+		b = append(b, 1)
 	}
 	return b
 }
@@ -50,6 +58,7 @@ func parseReachStatus(b []byte) (s reachStatus, ok bool) {
 			*list = append(*list, d.Uint())
 		}
 	}
+	s.idle = len(d.B) > 0 && d.B[0]&1 != 0
 	return s, d.Err == nil
 }
 
@@ -131,7 +140,7 @@ func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluste
 }
 
 func (r *reach) decide(brokers []cluster.Health, now time.Time) {
-	isBetter := func(p peerReach) bool { return p.isBetterThan(r.status) }
+	isBetter := func(p peerReach) bool { return !p.idle && p.isBetterThan(r.status) }
 	if r.lost != "" {
 		// An impaired node is silent, so the others stop confirming. They still list their own
 		// failures. The minimum duration lets the node finish giving back its work.
@@ -148,6 +157,12 @@ func (r *reach) decide(brokers []cluster.Health, now time.Time) {
 			r.lost, r.impairedAt = h.Broker.Name, now
 		}
 	}
+}
+
+// isServing reports whether another node takes clients.
+func (r *reach) isServing(process uint64) bool {
+	p, known := r.peers[process]
+	return known && !p.idle
 }
 
 func (r *reach) anyPeer(matches func(peerReach) bool) bool {

@@ -71,11 +71,13 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	l.queues, l.windows = from.Queues, make([]connectWindow, len(names))
 	l.impairment.reach = newReach(k.opts.Timers.FenceAfter)
 	l.impairment.reach.skew = k.skew()
+	l.impairment.clock.votingTime, l.impairment.system = k.opts.Timers.FenceAfter/2, k.opts.Steady.System()
+
 	l.Core, err = sessionlog.Open(sessionlog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
-		ViewBytes: k.opts.ViewBytes, MaxPending: k.opts.MaxPendingBytes,
-		Orphaned: l.notifyOrphaned, Status: l.impairment.ownStatus, PeerStatus: l.impairment.notePeerStatus,
+		ViewBytes: k.opts.ViewBytes, MaxPending: k.opts.MaxPendingBytes, Clock: k.opts.Steady.Now,
+		Orphaned: l.notifyOrphaned, Status: l.ownStatus, PeerStatus: l.impairment.notePeerStatus,
 	})
 	if err != nil {
 		return nil, err
@@ -84,11 +86,13 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.runTimers)
 	k.cluster.Tasks.Go(l.repeatHeartbeats)
-	k.cluster.Tasks.Go(l.watchReach)
 	// The node must detect any pause that is long enough for the other nodes to have fenced it.
 	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.runPulse)
+
 	l.awaitSnapshots(ctx)
+	l.awaitClock(ctx)
+	k.cluster.Tasks.Go(l.watchImpairment)
 	return l, nil
 }
 
@@ -135,7 +139,11 @@ func (l *sessionLog) Unavailable(n int) error {
 	if l.impairment.problem.Load() != nil {
 		return errImpaired
 	}
-	return cmp.Or(l.queues[n].Reader.CatchUpErr(), l.queues[n].Writer.Outage())
+	err := cmp.Or(l.queues[n].Reader.CatchUpErr(), l.queues[n].Writer.Outage())
+	if err == nil && !l.k.opts.Steady.IsVerified() {
+		return errClockUnverified
+	}
+	return err
 }
 
 // warnUnwritable logs that a broker does not accept records, unless the store is closing.

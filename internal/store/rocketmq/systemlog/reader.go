@@ -397,7 +397,7 @@ func (r *Reader) appendEntries(entries []view.Entry, m *message.Message) []view.
 	s, first := r.segment, len(entries)
 	offset, at := s.base+m.QueueOffset, max(m.StoreTimestamp, s.minTime)
 	valid := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
-		entries = append(entries, view.Entry{Offset: offset, Time: at, Data: record})
+		entries = append(entries, view.Entry{Offset: offset, Time: at, Born: m.BornTimestamp, Data: record})
 	})
 	annotate(entries[first:], m.Properties)
 	if !valid {

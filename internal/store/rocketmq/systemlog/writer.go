@@ -182,7 +182,8 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	r := newRequest(batch, key)
 	w.latest.Store(r)
 	w.log.cluster.Write(w.q.Broker, &remoting.SendRequest{
-		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: r.sentAt, Properties: string(props), Body: body,
+		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Properties: string(props), Body: body,
+		Born: w.log.cluster.SystemTime(), // the other nodes compare their clocks with it
 	}, func(res remoting.SendResult, err error) {
 		r.noteAnswer(res.Status, err)
 		if r.take() == nil {

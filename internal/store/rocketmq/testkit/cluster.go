@@ -80,6 +80,7 @@ type Sent struct {
 	Topic, Payload, Key, After string
 	Raw                        message.BatchEntry
 	At                         int64 // store time in Unix milliseconds
+	Born                       int64 // send time, by the clock of the sender
 }
 
 // StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
@@ -237,6 +238,7 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 	b.Mu.Lock()
 	now := time.Now().Add(-b.lag)
 	b.Mu.Unlock()
+	born, _ := strconv.ParseInt(r.Fields["g"], 10, 64)
 	var batch []Sent
 	if r.Code == 310 { // SEND_MESSAGE_V2
 		one, err := message.AppendBatchEntry(nil, 0, r.Body, []byte(r.Fields["i"]))
@@ -256,7 +258,7 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 		}
 		get := func(name string) string { v, _ := message.Property(e.Properties, name); return string(v) }
 		batch = append(batch, Sent{
-			get(codec.PropTopic), string(e.Body), get(codec.PropUniqKey), get(codec.PropResentAfter), e, now.UnixMilli(),
+			get(codec.PropTopic), string(e.Body), get(codec.PropUniqKey), get(codec.PropResentAfter), e, now.UnixMilli(), born,
 		})
 	}
 	b.Mu.Lock()
@@ -303,7 +305,7 @@ func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 	}
 	for i := at; first <= i && i < min(len(log), at+limit); i++ {
 		code, next = 0, i+1
-		body = AppendStored(body, r.Fields["topic"], i, log[i].At, log[i].Raw)
+		body = log[i].appendStored(body, r.Fields["topic"], i)
 	}
 	r.Reply(code, "", map[string]string{
 		"nextBeginOffset": strconv.Itoa(next), "minOffset": strconv.Itoa(first), "maxOffset": strconv.Itoa(len(log)),

@@ -10,14 +10,21 @@ import (
 // AppendStored appends a message in the broker's V1 storage format. at is the store time in Unix
 // milliseconds.
 func AppendStored(dst []byte, topic string, offset int, at int64, e message.BatchEntry) []byte {
+	return (&Sent{Raw: e, At: at}).appendStored(dst, topic, offset)
+}
+
+func (m *Sent) appendStored(dst []byte, topic string, offset int) []byte {
+	e, at := m.Raw, m.At
 	be := binary.BigEndian
 	b := be.AppendUint32(dst, 0) // the size, which is set below
 	b = be.AppendUint32(b, 0xDAA320A7)
 	b = be.AppendUint32(b, crc32.ChecksumIEEE(e.Body)&0x7fffffff)
 	b = append(b, make([]byte, 8)...) // queue ID, flag
 	b = be.AppendUint64(b, uint64(offset))
-	b = be.AppendUint64(b, uint64(at))    // physical offset, which increases with the store time
-	b = append(b, make([]byte, 4+8+8)...) // system flags, born time, born host
+	b = be.AppendUint64(b, uint64(at)) // physical offset, which increases with the store time
+	b = append(b, make([]byte, 4)...)  // system flags
+	b = be.AppendUint64(b, uint64(m.Born))
+	b = append(b, make([]byte, 8)...) // born host
 	b = be.AppendUint64(b, uint64(at))
 	// Store host, reconsume times, prepared transaction offset.
 	b = append(b, make([]byte, 8+4+8)...)

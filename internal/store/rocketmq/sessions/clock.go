@@ -1,0 +1,76 @@
+package sessions
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
+)
+
+// A node's system clock is wrong if it agrees with no broker, and at least as many live nodes agree
+// with the brokers as with it, counting itself. The nodes have a vote because a broker's clock can
+// be wrong too, and that must not stop a cluster.
+
+// clockJudge decides whether this node's system clock is wrong, and which time the node uses. It
+// has no clock, lock or I/O.
+type clockJudge struct {
+	// votingTime is how long it takes to hear every live node. A part of the votes could give the
+	// opposite result.
+	votingTime   time.Duration
+	currentSince time.Time // since when the readings have been current; zero if they are not
+
+	// witnesses lists the nodes that agree with the brokers, but only if the system clock is wrong.
+	// ahead is then its error.
+	witnesses []uint64
+	ahead     time.Duration
+}
+
+func agree(a, b time.Time) bool { return a.Sub(b).Abs() <= cluster.MaxClockSkew }
+
+// step compares the system clock with the others. It returns the time that the node should use, or
+// the zero time if the node should keep inUse.
+func (j *clockJudge) step(system, inUse time.Time, others sessionlog.Clocks, now time.Time) time.Time {
+	if !others.Current {
+		j.currentSince = time.Time{}
+	} else if j.currentSince.IsZero() {
+		j.currentSince = now
+	}
+	hasAllVotes := others.Current && now.Sub(j.currentSince) >= j.votingTime
+
+	isConfirmed := func(t time.Time) bool {
+		return slices.ContainsFunc(others.Brokers, func(broker time.Time) bool { return agree(t, broker) })
+	}
+	var witnesses []uint64
+	supporters := 1
+	for process, t := range others.Nodes {
+		if isConfirmed(t) {
+			witnesses = append(witnesses, process)
+		}
+		if agree(t, system) {
+			supporters++
+		}
+	}
+	isWrong := !isConfirmed(system) && len(witnesses) >= supporters
+
+	// A node that has left writes no heartbeats, so its readings are never current. They can only
+	// keep it out or let it return, which is safe because it still has the brokers' time.
+	if !isWrong {
+		j.witnesses = nil
+	} else if hasAllVotes || j.witnesses != nil {
+		j.witnesses, j.ahead = witnesses, system.Sub(others.Nodes[witnesses[0]])
+	}
+
+	switch {
+	case others.Current && isConfirmed(system):
+		return system
+	case !hasAllVotes:
+		return time.Time{}
+	// Without a supporter, even the last node has no reason to give up a time that brokers confirm.
+	case isConfirmed(inUse) && (isWrong || supporters == 1):
+		return time.Time{}
+	case isWrong:
+		return others.Nodes[witnesses[0]]
+	}
+	return system
+}
