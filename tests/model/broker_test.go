@@ -49,8 +49,9 @@ type process struct {
 	disk    *crashfs.FS
 	doomed  func() // ends the outage that began when a power loss was scheduled; may be nil
 
-	needsRepair  bool   // the next startup has the flag --repair
-	restoreOrder func() // not nil while the node runs without orderedGroups
+	clockAhead   atomic.Int64 // of the rest of the cluster, in nanoseconds
+	needsRepair  bool         // the next startup has the flag --repair
+	restoreOrder func()       // not nil while the node runs without orderedGroups
 
 	current *incarnation
 	host    *memnet.Host
@@ -214,7 +215,7 @@ func (p *process) start() {
 	started := make(chan struct{})
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
-		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.clock.now},
+		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.systemTime},
 		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		Repair:    p.needsRepair,
 		AwaitDisk: p.w.hasDiskErrors, // in other scripts, any failure of a store is a finding

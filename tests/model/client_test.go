@@ -19,6 +19,8 @@ type client struct {
 	*device
 	w *world
 
+	neverReturns bool // only the step connect connects it
+
 	session   *session // nil if the client has none
 	mustClean bool     // the broker may hold a session that the client has given up
 	requests  []*request
@@ -125,7 +127,7 @@ func (c *client) connect(s step) {
 
 // online connects if necessary, and reports whether the client is connected.
 func (c *client) online() bool {
-	if c.conn == nil {
+	if c.conn == nil && !c.neverReturns {
 		c.connect(step{"connect"})
 	}
 	return c.conn != nil

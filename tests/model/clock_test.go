@@ -67,7 +67,7 @@ func (w *world) clockError(s step) time.Duration {
 func (b *broker) setClock(s step) {
 	w, p, ahead := b.w, b.nodes[0], b.w.clockError(s)
 	if b.clustered {
-		w.skip("the clocks of a cluster must be synchronized")
+		w.skip("a cluster has the step break-clock")
 		return
 	}
 	b.reprieve()
@@ -84,6 +84,38 @@ func (b *broker) setClock(s step) {
 		w.sleep(time.Second + pause) // after an earlier crash, it would also be a downtime
 	}
 	b.auditTimes()
+}
+
+// addWrongClocks gives single nodes of a cluster a wrong clock for a while.
+func (g *generator) addWrongClocks() {
+	if !g.enabled["rocketmq"] {
+		g.enabled["wrong-clocks"] = false
+		return
+	}
+	steps := g.script
+	g.script = nil
+	for _, s := range steps {
+		g.script = append(g.script, s)
+		if !s.declares() && g.chance(6) {
+			g.fault("break-clock", g.pick("days=10", "days=-10"), g.maybe(50, "node=1"))
+		}
+	}
+}
+
+func (p *process) systemTime() time.Time {
+	return p.clock.now().Add(time.Duration(p.clockAhead.Load()))
+}
+
+// breakClock makes a node leave its cluster, like one that has lost a broker. That excuses refusals
+// and delays, but nothing may expire or be published early.
+func (p *process) breakClock(s step) {
+	if !p.clustered || slices.ContainsFunc(p.nodes, func(other *process) bool { return other.clockAhead.Load() != 0 }) {
+		p.w.skip("only one node of a cluster may have a wrong clock")
+		return
+	}
+	p.clockAhead.Store(int64(p.w.clockError(s)))
+	p.repairs = append(p.repairs, func() { p.clockAhead.Store(0) })
+	p.noteImpairment(s)
 }
 
 // timeAgo formats the time for a rewind or a replay. A request that overlaps the next step uses a

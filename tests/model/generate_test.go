@@ -104,7 +104,11 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addCommands(seed, with, without)
 	g.script = orderGroups(g.script, seed, with, without)
 	g.addConsumers(seed, with, without)
-	g.decorate(seed, with, without)
+	g.amend(rand.NewPCG(seed, 0xdec0), with, without, []feature{
+		{"provenance", 30, 0, (*generator).addProvenance},
+		{"markers", 30, 0, (*generator).addMarkers},
+		{"half-failures", 50, 0, (*generator).addHalfFailures},
+	})
 	g.addOperator(seed, with, without)
 	g.Rand = rand.New(rand.NewPCG(seed, 0xc10c))
 	g.enable([]feature{{name: "clock", percent: 25}}, with, without)
@@ -117,6 +121,10 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addDiagnoses(seed, with, without)
 	g.addCompaction(seed, with, without)
 	g.addAnyNode(seed, with, without)
+	g.amend(rand.NewPCG(seed, 0x1057), with, without, []feature{
+		{"wrong-clocks", 50, 0, (*generator).addWrongClocks},
+		{"lost-clients", 60, 0, (*generator).addLostClients},
+	})
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }
@@ -151,15 +159,11 @@ func (g *generator) limitBridge() {
 	}
 }
 
-// decorate adds the features that only amend a finished script. They draw from a random stream of
+// amend adds features that only amend a finished script. They draw from a random stream of
 // their own, so that the other steps of a seed stay the same.
-func (g *generator) decorate(seed uint64, with, without []string) {
-	g.Rand = rand.New(rand.NewPCG(seed, 0xdec0))
-	for _, f := range []feature{
-		{"provenance", 30, 0, (*generator).addProvenance},
-		{"markers", 30, 0, (*generator).addMarkers},
-		{"half-failures", 50, 0, (*generator).addHalfFailures},
-	} {
+func (g *generator) amend(stream rand.Source, with, without []string, some []feature) {
+	g.Rand = rand.New(stream)
+	for _, f := range some {
 		g.enable([]feature{f}, with, without)
 		if g.enabled[f.name] {
 			f.steps(g)

@@ -50,14 +50,8 @@ func (b *broker) breakBroker(s step) {
 		target.FillDisk()
 		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.brokerFaults), target.Repair)
 	case "break-path":
-		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.node(s).pathCuts, &b.brokerFaults))
-		// If no client insists on that node, the fault excuses nothing after the grace period.
-		end := b.w.record(&b.faults, &b.outages, &b.unreachable)
-		if s.has("avoided") {
-			end()
-		} else {
-			b.repairs = append(b.repairs, end)
-		}
+		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.brokerFaults))
+		b.node(s).noteImpairment(s)
 	case "promote":
 		defer b.w.record(&b.faults, &b.outages, &b.unreachable)()
 		target.Promote(b.rocketmq, 0)
@@ -66,4 +60,16 @@ func (b *broker) breakBroker(s step) {
 
 func (r *rocketMQ) broker(s step) *testkit.FakeBroker {
 	return r.cluster.Brokers[s.number("broker")%len(r.cluster.Brokers)]
+}
+
+// noteImpairment records a fault because of which the node may leave its work to the others.
+func (p *process) noteImpairment(s step) {
+	p.repairs = append(p.repairs, p.w.record(&p.impairments))
+	// If no client insists on that node, the fault excuses nothing after the grace period.
+	end := p.w.record(&p.faults, &p.outages, &p.unreachable)
+	if s.has("avoided") {
+		end()
+	} else {
+		p.repairs = append(p.repairs, end)
+	}
 }

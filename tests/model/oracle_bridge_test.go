@@ -207,7 +207,7 @@ func (o *oracle) checkBridgeDials() {
 	late := 0
 	for _, t := range o.bridgeDials {
 		switch {
-		case t == 0 || o.bridgeDisturbed(span{t - 2*bridgeKeepAlive, t}):
+		case t == o.sites[0].starts[0].from || o.bridgeDisturbed(span{t - 2*bridgeKeepAlive, t}):
 		case o.mayRecall(t):
 		case !slices.ContainsFunc(o.messages, o.exceedsRemoteLimit):
 			o.report("bridge reconnected without cause", "at %v", t)

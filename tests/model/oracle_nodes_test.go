@@ -46,7 +46,7 @@ func (s *site) mayMissFrames(during span) bool {
 // nodes could not write either, that can happen only when the fault ends.
 func (s *site) mayBeFenced(n *incarnation, during span) bool {
 	const silence = nodeTimeout - timerSlack
-	return slices.ContainsFunc(n.pathCuts, func(cut span) bool {
+	return slices.ContainsFunc(n.impairments, func(cut span) bool {
 		return span{cut.from + silence, cut.to + s.grace()}.overlaps(during)
 	}) || slices.ContainsFunc(slices.Concat(s.unreachable, s.brokerFaults), func(fault span) bool {
 		return fault.to-fault.from >= silence && span{fault.to, fault.to + s.grace()}.overlaps(during)

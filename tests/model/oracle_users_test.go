@@ -96,7 +96,7 @@ func (o *oracle) unseenBy(c *userChange) []*userChange {
 	local := o.sites[0]
 	return where(o.userChanges[:slices.Index(o.userChanges, c)], func(e *userChange) bool {
 		// During a fault, e may be stored only on the broker that this node cannot reach.
-		outOfReach := local.disturbed(e.span) && c.node.pathCuts.extend(local.grace()).overlaps(c.span)
+		outOfReach := local.disturbed(e.span) && c.node.impairments.extend(local.grace()).overlaps(c.span)
 		return e.user == c.user && (o.sharedBy(e) > c.from || outOfReach) && o.dueOn(c.node, e) > c.from
 	})
 }

@@ -16,15 +16,15 @@ type pair struct{ step, with string }
 // Lists of steps, features and faults, for the table of impossible pairs.
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
-	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path"
+	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path,break-clock"
 	clusterSteps    = clusterFaults + ",promote,lose-users,show," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
-	{standaloneSteps, "rocketmq,half-failures,compaction,any-node," + clusterFaults, "a node on RocketMQ has no log of its own"},
+	{standaloneSteps, "rocketmq,half-failures,compaction,any-node,wrong-clocks," + clusterFaults, "a node on RocketMQ has no log of its own"},
 	{clusterSteps, "disk,retention,damage", "these features need the embedded log"},
-	{clusterSteps, "clock", "the clocks of a cluster must be synchronized"},
+	{clusterSteps, "clock", "a cluster has the feature wrong-clocks instead"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
 	{"deny,break-http", "events", "the oracle cannot count the events that a client may not read"},
 	{"ban,unban", clusterFaults, "the oracle cannot know which nodes have the change"},

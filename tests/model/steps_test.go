@@ -49,6 +49,7 @@ import (
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node
+//	break-clock days=N [avoided]          put the clock of one node that far from the true time
 //	break-link [packet=N] [before]        cut the link of the bridge
 //	break-webhook [hang] [reject] [topic=TOPIC]
 //	                                      make the webhook's server and the handler fail
@@ -126,6 +127,8 @@ func (w *world) dispatch(s step) {
 		b.breakBroker(s)
 	case "age", "truncate-retained", "retire", "stop-node", "return-node", "try-node":
 		b.changeCluster(s)
+	case "break-clock":
+		b.node(s).breakClock(s)
 	case "break-link":
 		w.breakLink(s)
 	case "break-webhook":

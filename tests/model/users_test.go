@@ -28,9 +28,9 @@ type provisioning struct {
 
 // A machine is the history of one node.
 type machine struct {
-	port     uint16 // for MQTT; the API and the metrics use the next two
-	wipes    spans  // it lost its dataDir
-	pathCuts spans  // it could not reach one RocketMQ broker
+	port        uint16 // for MQTT; the API and the metrics use the next two
+	wipes       spans  // it lost its dataDir
+	impairments spans  // it could not reach one RocketMQ broker, or had a wrong clock
 }
 
 // A userChange is a request to add, set or delete a user, or to end its old passwords.

@@ -94,6 +94,9 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 		ran = w.performed
 		w.drain()
 		found = check(&w.history)
+		if found == nil {
+			w.auditExpiry()
+		}
 	})
 	testutil.Must(t, os.RemoveAll(dir))
 	return found, ran
@@ -107,12 +110,13 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
 //	client NAME [version=3|4|5] [expiry=SECONDS] [window=N] [maxPacket=SIZE] [noLocal] [site=N]
-//	      [stored]
+//	      [stored] [lost]
 //
 // With nodes, the broker runs on RocketMQ. spread then puts the system logs on the brokers that
 // have the messages, and pinned sets queueFailover=never. With remotes, the broker has a bridge
 // with that many addresses, whose links carry rate bytes per second. The keys are the ones in
-// docs/reference/configuration.md. A client with the option stored logs in as a stored user.
+// docs/reference/configuration.md. A client with the option stored logs in as a stored user, and
+// one with the option lost does not return at the end.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
@@ -153,7 +157,8 @@ func (w *world) addClient(s step) {
 	} else if d.expiry > 0 {
 		d.expiry = 7 * 24 * time.Hour // maxSessionExpiry
 	}
-	w.devices, w.clients = append(w.devices, d), append(w.clients, &client{device: d, w: w, node: w.broker(s).nodes[0], stalled: never})
+	c := &client{device: d, w: w, node: w.broker(s).nodes[0], stalled: never, neverReturns: s.has("lost")}
+	w.devices, w.clients = append(w.devices, d), append(w.clients, c)
 }
 
 func (w *world) newMessage(from *device, s step) *message {
