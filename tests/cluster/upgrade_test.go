@@ -60,6 +60,8 @@ func TestUpgradeFrom04(t *testing.T) { upgradeAndRollBack(t, "51a2f37e", "from04
 
 func TestUpgradeFrom05(t *testing.T) { upgradeAndRollBack(t, "e3e72807", "from05") }
 
+func TestUpgradeFrom06(t *testing.T) { upgradeAndRollBack(t, "5fe25d37", "from06") }
+
 // upgradeAndRollBack upgrades a cluster of a release node by node under load, and then partly rolls
 // it back. Sessions move and nodes are killed while the versions are mixed.
 func upgradeAndRollBack(t *testing.T, commit, name string) {
