@@ -24,7 +24,7 @@ func TestThroughProxy(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		},
 	}
-	storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
+	storetest.Run(t, storetest.Options{LeftOut: leftOutOnRocketMQ()}, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 		b := newBackend(t, clock, o, h.Provision(t), rocketmqtest.HostedGroup, "broker-a@proxy")
 		h.CreateTopic(t, o.Namespace+"%"+b.Prefix, queues)
 		return b

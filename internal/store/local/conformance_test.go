@@ -14,6 +14,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// leftOutStandalone returns the cases that do not apply to the embedded store, with the reasons.
+func leftOutStandalone() map[string]string {
+	return map[string]string{
+		"a node acquires and releases the units of a group": "Only a cluster divides a group among its nodes.",
+	}
+}
+
 // Runs the store conformance suite. Some configurations make the segments and the cache so small
 // that the cases span many of them.
 func TestConformance(t *testing.T) {
@@ -31,11 +38,11 @@ func TestConformance(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
+			storetest.Run(t, storetest.Options{LeftOut: leftOutStandalone()}, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 				b := backend(t, clock, c.opts)
 				b.Prefix = c.prefix
 				if open := b.Open; c.turns {
-					b.Open = func() (store.Store, error) {
+					b.Open = func() (storetest.Store, error) {
 						s, err := open()
 						if err != nil {
 							return nil, err
@@ -66,7 +73,7 @@ func backend(t *testing.T, clock *storetest.Clock, opts local.Options) storetest
 	var open *local.Store
 	return storetest.Backend{
 		TooLarge: 2 << 20,
-		Open: func() (store.Store, error) {
+		Open: func() (storetest.Store, error) {
 			opts.FS = fs
 			s, err := local.Open(opts)
 			if err != nil {

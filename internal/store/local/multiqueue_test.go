@@ -3,6 +3,7 @@ package local_test
 import (
 	"errors"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -23,8 +24,8 @@ import (
 //   - Sessions are stored separately, so a message that is tied to a session becomes durable in
 //     several steps.
 type multiQueueStore struct {
-	store.Store // the session log
-	logs        []store.Store
+	storetest.Store // the session log
+	logs            []store.Store
 
 	mu      sync.Mutex
 	watched map[string]int // reference count per filter; guarded by mu
@@ -263,7 +264,17 @@ func (s *multiQueueStore) Close() error {
 // The conformance suite accepts a store with several queues that it shares with other writers, as
 // on a RocketMQ cluster.
 func TestConformanceOfManyQueues(t *testing.T) {
-	storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
+	const noRetained = "multiQueueStore does not merge the retained messages of its logs."
+	leftOut := map[string]string{
+		"the last retained message of a topic wins":                noRetained,
+		"retained messages are found by every matching filter":     noRetained,
+		"retained messages keep their publishers":                  noRetained,
+		"a retained QoS 0 message is visible to later subscribers": noRetained,
+		"messages from before a crash count as possibly sent":      "Its session log does not know the ends of its queues.",
+	}
+	maps.Copy(leftOut, leftOutStandalone())
+
+	storetest.Run(t, storetest.Options{LeftOut: leftOut}, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 		return multiQueueBackend(backend(t, clock, local.Options{}), []storetest.Backend{
 			backend(t, clock, local.Options{}), backend(t, clock, local.Options{SegmentSize: 8 << 10}),
 			backend(t, clock, local.Options{RecentBytes: -1}),
@@ -274,7 +285,7 @@ func TestConformanceOfManyQueues(t *testing.T) {
 // multiQueueBackend returns a backend for a multiQueueStore on the given backends. Other writers
 // also append to its logs.
 func multiQueueBackend(sessionLog storetest.Backend, places []storetest.Backend) storetest.Backend {
-	open := func() (store.Store, error) {
+	open := func() (storetest.Store, error) {
 		sessions, err := sessionLog.Open()
 		s := &multiQueueStore{Store: sessions, watched: map[string]int{}}
 		for i := 0; i < len(places) && err == nil; i++ {

@@ -11,16 +11,20 @@ import (
 // timeout is how long a test waits for something that must happen.
 const timeout = 20 * time.Second
 
+// neverExpires is the session expiry interval of a session that does not expire.
+const neverExpires = 0xFFFFFFFF
+
 // fixture holds the store of one test case and the events that the store has produced.
 type fixture struct {
 	*testing.T
 	backend Backend
 	clock   *Clock
-	raw     store.Store      // the store as the backend opened it
+	raw     Store            // the store as the backend opened it
 	store   store.Store      // the raw store, restricted to the backend's prefix; nil while closed
 	begin   []store.Position // queue positions at the start of the case; nil until known
 	sink    *recorder
 	changed chan string // filters passed to Events.GroupChanged
+	lost    interval    // when the connections from before the last restart may have ended
 }
 
 // open opens the store, watches all topics, and records the messages that the sink receives.
@@ -38,6 +42,9 @@ func (f *fixture) openWith(sink func([]store.Record)) {
 		f.Fatalf("open: %v", err)
 	}
 	f.raw, f.store = s, s
+	if s.Clustered() != f.backend.Shared {
+		f.Fatalf("Clustered is %v", s.Clustered())
+	}
 	if f.backend.Prefix != "" {
 		f.store = &prefixed{Store: s, level: f.backend.Prefix + "/"}
 	}
@@ -63,24 +70,6 @@ func (f *fixture) close() {
 		f.Errorf("close: %v", err)
 	}
 	f.store = nil
-}
-
-func (f *fixture) reopen() {
-	f.Helper()
-	f.close()
-	f.open()
-}
-
-// crash crashes the store and reopens it. It returns false if the backend does not support crashes.
-func (f *fixture) crash() bool {
-	f.Helper()
-	if f.backend.Crash == nil {
-		return false
-	}
-	f.backend.Crash()
-	f.store = nil
-	f.open()
-	return true
 }
 
 // append publishes m, waits for it, and returns its position.

@@ -8,13 +8,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// bookmarkStore is implemented by stores that can act as the session log for messages that are
-// stored elsewhere. The tests of bookmarks and pending intents are skipped for other stores.
-type bookmarkStore interface {
-	// Bookmark returns a copy of the value of the last Bookmark change for q, or nil.
-	Bookmark(q store.Queue) ([]byte, error)
-}
-
 // expectAfterRestart calls restart to reopen or crash the store, updates want.SentUpTo accordingly,
 // and checks the session.
 func (f *fixture) expectAfterRestart(want *store.Session, again func()) {
@@ -24,9 +17,6 @@ func (f *fixture) expectAfterRestart(want *store.Session, again func()) {
 }
 
 func testPending(f *fixture) {
-	if _, keeps := f.raw.(bookmarkStore); !keeps {
-		return
-	}
 	intent := func(id uint16, key string) store.Intent {
 		return store.Intent{
 			PacketID: id, Key: key, Sum: 1<<64 - 1, At: store.Position{Queue: 1<<64 - 1, Offset: 1 << 40}, Since: f.millis(),
@@ -34,9 +24,9 @@ func testPending(f *fixture) {
 	}
 	receive := func(r store.Intent) { f.change(store.Change{Kind: store.Receive, Client: "c", Intent: r}) }
 	apply := func(kind store.ChangeKind, id uint16) { f.change(store.Change{Kind: kind, Client: "c", PacketID: id}) }
-	connect := store.Change{Kind: store.Connect, Client: "c", Expiry: 0xFFFFFFFF}
+	connect := store.Change{Kind: store.Connect, Client: "c", Expiry: neverExpires}
 	f.change(connect)
-	want := store.Session{Client: "c", Expiry: 0xFFFFFFFF, Connected: true, Created: f.millis(), SentUpTo: f.opened()}
+	want := store.Session{Client: "c", Expiry: neverExpires, Connected: true, Created: f.millis(), SentUpTo: f.opened()}
 
 	receive(intent(1, "before"))
 	receive(intent(2, "two"))
@@ -58,17 +48,17 @@ func testPending(f *fixture) {
 	want.Pending = []store.Intent{intent(2, "other"), intent(65535, "")}
 	f.expect("Receive for an ID that was not released", want)
 	f.expectAfterRestart(&want, f.reopen)
-	f.expectAfterRestart(&want, func() { f.crash() })
+	f.expectAfterRestart(&want, f.crash)
 	apply(store.Fulfilled, 65535)
 	want.Pending, want.Received = want.Pending[:1], []uint16{2, 65535}
-	f.expectAfterRestart(&want, func() { f.crash() })
+	f.expectAfterRestart(&want, f.crash)
 	apply(store.Release, 2)
 	apply(store.Fulfilled, 2)
 	want.Pending, want.Received = nil, []uint16{65535}
 	f.expect("Release, then Fulfilled", want)
 
 	receive(intent(3, "three"))
-	f.change(store.Change{Kind: store.Connect, Client: "c", Expiry: 0xFFFFFFFF, Clean: true})
+	f.change(store.Change{Kind: store.Connect, Client: "c", Expiry: neverExpires, Clean: true})
 	apply(store.Fulfilled, 3)
 	want.Received = nil
 	f.expect("clean start", want)
@@ -79,9 +69,6 @@ func testPending(f *fixture) {
 }
 
 func testBookmarks(f *fixture) {
-	if _, keeps := f.raw.(bookmarkStore); !keeps {
-		return
-	}
 	const last = store.Queue(1<<64 - 1)
 	want := map[store.Queue]string{}
 	bookmark := func(q store.Queue, value string) {
@@ -102,7 +89,7 @@ func testBookmarks(f *fixture) {
 	check("two")
 	bookmark(last, "another")
 	check("replaced")
-	value, err := f.raw.(bookmarkStore).Bookmark(last)
+	value, err := f.raw.Bookmark(last)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -115,21 +102,16 @@ func testBookmarks(f *fixture) {
 	check("ended")
 	f.crash()
 	check("a crash")
-	was := f.raw.(bookmarkStore)
+	was := f.raw
 	f.close()
 	if _, err := was.Bookmark(last); !errors.Is(err, store.ErrClosed) {
 		f.Errorf("bookmark after Close: %v, want ErrClosed", err)
 	}
 }
 
-// checkBookmark returns an error if the bookmark for q differs from want. It returns nil if the
-// store does not support bookmarks.
-func checkBookmark(s store.Store, q store.Queue, want string) error {
-	k, keeps := s.(bookmarkStore)
-	if !keeps {
-		return nil
-	}
-	got, err := k.Bookmark(q)
+// checkBookmark returns an error if the bookmark for q differs from want.
+func checkBookmark(s Store, q store.Queue, want string) error {
+	got, err := s.Bookmark(q)
 	if err == nil && (string(got) != want || (got == nil) != (want == "")) {
 		err = fmt.Errorf("the bookmark for queue %d is %.20q, want %.20q", q, got, want)
 	}

@@ -310,9 +310,6 @@ func testNext(f *fixture) {
 }
 
 func testTooLarge(f *fixture) {
-	if f.backend.TooLarge == 0 {
-		return
-	}
 	for qos := range byte(3) {
 		if _, err := f.try(store.Message{Topic: "t", QoS: qos, Payload: make([]byte, f.backend.TooLarge)}); !errors.Is(err,
 			store.ErrTooLarge) {

@@ -83,16 +83,22 @@ func (m *Model) Open(end []store.Position, now int64) {
 	m.run++
 	m.opened = end
 	for _, s := range m.sessions {
-		if !s.Connected || s.lost {
-			continue
+		if s.isOnline() {
+			s.loseConnection(now)
 		}
-		s.lost = true
-		if s.Expiry != 0xFFFFFFFF {
-			s.expiresAt = now + int64(s.Expiry)*1000
-		}
-		if s.Will != nil {
-			s.willDue = now + int64(min(s.Will.Delay, s.Expiry))*1000
-		}
+	}
+}
+
+func (s *modelSession) isOnline() bool { return s.Connected && !s.lost }
+
+// loseConnection starts the expiry and the will delay of a session whose node has stopped.
+func (s *modelSession) loseConnection(now int64) {
+	s.lost = true
+	if s.Expiry != neverExpires {
+		s.expiresAt = now + int64(s.Expiry)*1000
+	}
+	if s.Will != nil {
+		s.willDue = now + int64(min(s.Will.Delay, s.Expiry))*1000
 	}
 }
 

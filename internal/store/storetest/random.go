@@ -1,11 +1,8 @@
 package storetest
 
 import (
-	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"time"
 
@@ -76,7 +73,7 @@ func (s *Script) fill(c *store.Change) {
 		c.WillAt = s.randomWillAt()
 	case store.Detach:
 		c.Expiry = s.expiry()
-		if c.Expiry != 0xFFFFFFFF {
+		if c.Expiry != neverExpires {
 			c.ExpiresAt = s.Now().UnixMilli() + int64(c.Expiry)*1000
 		}
 		c.Cursor, c.Inflight, c.SentUpTo = s.positions(), s.list(1), s.positions()
@@ -135,7 +132,7 @@ func (s *Script) will(client string) *store.Will {
 
 func (s *Script) id() uint16 { return uint16(1 + s.Rng.IntN(4)) }
 
-func (s *Script) expiry() uint32 { return []uint32{0, 5, 60, 0xFFFFFFFF}[s.Rng.IntN(4)] }
+func (s *Script) expiry() uint32 { return []uint32{0, 5, 60, neverExpires}[s.Rng.IntN(4)] }
 
 func (s *Script) group() string { return fmt.Sprintf("$share/g%d/a/#", s.Rng.IntN(3)) }
 
@@ -189,147 +186,10 @@ func (f *fixture) do(m *Model, s Step) {
 		f.append(*s.Message)
 	}
 	m.Do(s, f.clock.Now())
-}
-
-// compare is like Compare, but skips the checks that do not apply to the backend.
-func (f *fixture) compare(m *Model) error {
-	s := f.raw
-	if f.backend.Shared {
-		s = undated{s}
+	// With many queues, a QoS 2 message has its own intent, which replaces an earlier one.
+	if msg := s.Message; msg != nil && msg.PacketID != 0 && f.backend.ManyQueues {
+		m.Apply(&store.Change{Kind: store.Fulfilled, Client: msg.Client, PacketID: msg.PacketID}, f.millis())
 	}
-	if err := compareSessionLog(s, m, f.clock.Now()); err != nil || f.backend.NoRetained {
-		return err
-	}
-	return compareRetained(f.store, m)
-}
-
-// undated wraps a store and clears the creation time of its sessions, so that comparisons ignore
-// that field.
-type undated struct{ store.Store }
-
-func (u undated) Load(client string) (*store.Session, error) {
-	s, err := u.Store.Load(client)
-	if s != nil {
-		s.Created = 0
-	}
-	return s, err
-}
-
-// Compare returns an error that describes how the store differs from the model at the given time,
-// or nil if they match.
-func Compare(s store.Store, m *Model, now time.Time) error {
-	if err := compareSessionLog(s, m, now); err != nil {
-		return err
-	}
-	return compareRetained(s, m)
-}
-
-func compareSessionLog(s store.Store, m *Model, now time.Time) error {
-	for i := range 6 {
-		if err := compareSession(s, m, fmt.Sprint("client-", i)); err != nil {
-			return err
-		}
-	}
-	for _, q := range []store.Queue{0, farQueue} {
-		if err := checkBookmark(s, q, m.bookmarks[q]); err != nil {
-			return err
-		}
-	}
-	groups, err := s.Groups()
-	if err != nil {
-		return err
-	}
-	if got, want := NormalizeGroups(groups), m.Groups(); !reflect.DeepEqual(got, want) {
-		return fmt.Errorf("groups:\n got %+v\nwant %+v", got, want)
-	}
-	persistent := slices.DeleteFunc(m.Clients(), func(client string) bool { return m.Session(client).Expiry == 0 })
-	if got, want := s.CountSessions(), int64(len(persistent)); got != want {
-		return fmt.Errorf("CountSessions is %d, want %d", got, want)
-	}
-	for _, d := range []time.Duration{0, 5 * time.Second, time.Minute, time.Hour} {
-		got, err := s.Expired(now.Add(d), 100)
-		if err != nil {
-			return err
-		}
-		slices.Sort(got)
-		if want := m.Expired(now.Add(d).UnixMilli()); !slices.Equal(got, want) {
-			return fmt.Errorf("expired in %v: %v, want %v", d, got, want)
-		}
-		if _, shared := s.(undated); shared {
-			continue
-		}
-		got, err = willsOf(s, now.Add(d))
-		if err != nil {
-			return err
-		}
-		if want := m.PendingWills(now.Add(d).UnixMilli()); !slices.Equal(got, want) {
-			return fmt.Errorf("wills due in %v: %v, want %v", d, got, want)
-		}
-	}
-	return nil
-}
-
-// willsOf returns a sorted list of the clients whose wills are due. Wills that still belong to a
-// session are not paginated, so the page size of seven is chosen to exceed the number of stored
-// sessions.
-func willsOf(s store.Store, now time.Time) (clients []string, err error) {
-	for from := ""; ; {
-		list, next, err := s.PendingWills(now, from, 7)
-		if err != nil {
-			return nil, err
-		}
-		for _, w := range list {
-			clients = append(clients, w.Client)
-		}
-		if next == "" {
-			slices.Sort(clients)
-			return clients, nil
-		}
-		from = next
-	}
-}
-
-func compareSession(s store.Store, m *Model, client string) error {
-	got, err := s.Load(client)
-	if err != nil {
-		return err
-	}
-	got = Normalize(got)
-	if got != nil && got.Connected && m.opened == nil {
-		got.SentUpTo = nil
-	}
-	want := m.Session(client)
-	if _, ok := s.(undated); ok && want != nil {
-		want.Created = 0
-	}
-	if !reflect.DeepEqual(got, want) {
-		return fmt.Errorf("session %s:\n got %+v\nwant %+v", client, got, want)
-	}
-	return nil
-}
-
-func compareRetained(s store.Store, m *Model) error {
-	got := map[string]string{}
-	for after := ""; ; {
-		recs, next, err := s.FindRetained("#", after, nil, 300)
-		if err != nil {
-			return err
-		}
-		for i := range recs {
-			got[recs[i].Topic] = string(recs[i].Payload)
-		}
-		after = next
-		if next == "" {
-			break
-		}
-	}
-	if !maps.Equal(got, m.retained) {
-		return fmt.Errorf("retained topics or payloads differ: got topics %q, want %q", slices.Sorted(maps.Keys(got)), m.RetainedTopics())
-	}
-	if len(got) > 0 && !s.MayHaveRetained() {
-		return errors.New("MayHaveRetained is false")
-	}
-	return nil
 }
 
 // Do applies a step to the model, and reports whether it appends a message. Call it once the store
@@ -342,33 +202,36 @@ func (m *Model) Do(s Step, now time.Time) (appended bool) {
 	return m.Message(s.Message)
 }
 
-func testRandom(f *fixture) {
-	_, isSessionLog := f.raw.(bookmarkStore)
+func testRandom(f *fixture) { f.runScripts(Script{Shared: true}) }
+
+func testRandomStandalone(f *fixture) { f.runScripts(Script{}) }
+
+func (f *fixture) runScripts(script Script) {
+	script.Now, script.NoRetained, script.SessionLog = f.clock.Now, f.backend.NoRetained, true
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		script := Script{Rng: rng, Now: f.clock.Now, NoRetained: f.backend.NoRetained, SessionLog: isSessionLog, Shared: f.backend.Shared}
+		script.Rng = rng
 		m := NewModel()
 		m.Open(f.opened(), f.millis())
+
 		for i := range 400 {
+			check := func() {
+				f.expectConsistent(fmt.Sprintf("seed %d, after step %d", seed, i), func() error { return f.compare(m, &script) })
+			}
 			f.do(m, script.Next())
 			f.clock.Advance(time.Duration(rng.IntN(1000)) * time.Millisecond)
 			switch rng.IntN(40) {
 			case 0:
-				if f.backend.Shared {
-					f.detachAll(m)
-				}
-				f.reopen()
-				m.Open(f.opened(), f.millis())
+				f.restartBoth(m, &script, f.reopen)
 			case 1:
-				if f.crash() {
-					m.Open(f.opened(), f.millis())
-				}
+				check() // with many queues, an intent is fulfilled only after the acknowledgment
+				f.restartBoth(m, &script, f.crash)
 			}
-			if i%4 != 0 {
-				continue
+			if i%4 == 0 {
+				check()
 			}
-			f.expectConsistent(fmt.Sprintf("seed %d, after step %d", seed, i), func() error { return f.compare(m) })
 		}
+
 		f.removeAll(m)
 		if s, g := f.store.CountSessions(), f.groups(); s != 0 || g != nil {
 			f.Fatalf("seed %d: %d sessions and groups %+v are left", seed, s, g)
@@ -376,15 +239,27 @@ func testRandom(f *fixture) {
 	}
 }
 
-// detachAll ends the connections of the model's sessions.
-func (f *fixture) detachAll(m *Model) {
+// restartBoth restarts the store and the model.
+func (f *fixture) restartBoth(m *Model, script *Script, restart func()) {
 	f.Helper()
-	for _, client := range m.Clients() {
-		if s := m.Session(client); s.Connected {
-			ch := store.Change{Kind: store.Detach, Client: client, Expiry: s.Expiry, Cursor: s.Cursor}
-			f.do(m, Step{Change: &ch})
+	online := slices.DeleteFunc(m.Clients(), func(client string) bool { return !m.sessions[client].isOnline() })
+	if f.backend.Shared {
+		// A fence ends only the connections that the node owns, which takes Store.Connect.
+		// The preceding change lets that resume the session, whatever its user and expiry were.
+		for _, client := range online {
+			c := store.Change{Kind: store.Connect, Client: client, Expiry: max(m.sessions[client].Expiry, 1)}
+			f.do(m, Step{Change: &c})
+			c.Will = script.will(client)
+			f.connectWithWill(client, c.Expiry, c.Will)
+			m.Apply(&c, f.millis())
 		}
 	}
+
+	restart()
+	for _, client := range online {
+		m.sessions[client].loseConnection(f.lostAt(client))
+	}
+	m.Open(f.opened(), f.millis())
 }
 
 // removeAll deletes everything in the model from the store.
@@ -399,21 +274,15 @@ func (f *fixture) removeAll(m *Model) {
 	for _, q := range m.Bookmarks() {
 		f.change(store.Change{Kind: store.Bookmark, Cursor: []store.Position{{Queue: q}}})
 	}
-	if f.backend.NoRetained {
-		return
-	}
 	for _, name := range m.RetainedTopics() {
 		f.append(store.Message{Topic: name, QoS: 1, Retain: true})
 	}
-	if recs := f.retained("#"); len(recs) > 0 {
-		f.Fatalf("%d retained messages are left", len(recs))
+	if len(m.retained) > 0 {
+		f.expectRetained("all deleted")
 	}
 }
 
 func testCrash(f *fixture) {
-	if f.backend.Crash == nil {
-		return
-	}
 	rng := rand.New(rand.NewPCG(11, 12))
 	var kept []store.Message
 	for round := range 8 {

@@ -45,9 +45,6 @@ func (f *fixture) expectRetained(step string, want ...string) {
 }
 
 func testRetained(f *fixture) {
-	if f.backend.NoRetained {
-		return
-	}
 	if f.store.MayHaveRetained() {
 		f.Error("MayHaveRetained is true in an empty store")
 	}
@@ -86,9 +83,8 @@ func testRetained(f *fixture) {
 	f.append(message("a", ""))
 	f.append(message("nothing", ""))
 	f.expectRetained("deleted", "a/b=3")
-	if f.crash() {
-		f.expectRetained("deleted, then crashed", "a/b=3")
-	}
+	f.crash()
+	f.expectRetained("deleted, then crashed", "a/b=3")
 	if !f.store.MayHaveRetained() {
 		f.Error("MayHaveRetained is false")
 	}
@@ -101,9 +97,6 @@ func testRetained(f *fixture) {
 // testRetainedPublishers checks that each of many retained messages keeps its own publisher, even
 // if the names are too long to be written together.
 func testRetainedPublishers(f *fixture) {
-	if f.backend.NoRetained {
-		return
-	}
 	const n = 300
 	publisherOf := func(name string) store.Publisher {
 		if strings.HasSuffix(name, "0") {
@@ -131,9 +124,6 @@ func testRetainedPublishers(f *fixture) {
 
 // testRetainedFilters compares FindRetained with a brute-force match against all topics.
 func testRetainedFilters(f *fixture) {
-	if f.backend.NoRetained {
-		return
-	}
 	rng := rand.New(rand.NewPCG(21, 22))
 	levels := []string{"", "a", "b", "ab", "a\x01", "é", "$x", "zz"}
 	names := map[string]bool{}
@@ -181,9 +171,6 @@ func pickLevels(rng *rand.Rand, levels []string) string {
 }
 
 func testRetainedQoS0(f *fixture) {
-	if f.backend.NoRetained {
-		return
-	}
 	for i := range 50 {
 		payload := fmt.Appendf(nil, "%d", i)
 		f.store.Append(&store.Message{Topic: "t", Payload: payload, Retain: true}, nil, 0)
@@ -207,9 +194,7 @@ func testWills(f *fixture) {
 	}
 	due := func(step string, after time.Duration, want ...string) {
 		f.Helper()
-		if got, err := willsOf(f.store, f.clock.Now().Add(after)); err != nil || !slices.Equal(got, want) {
-			f.Errorf("%s: the wills of %q are due in %v (error %v), want %q", step, got, after, err, want)
-		}
+		f.expectDueWills(step, f.millis()+after.Milliseconds(), want...)
 	}
 	has := func(step, client string, want *store.Will) {
 		f.Helper()
@@ -246,51 +231,61 @@ func testWills(f *fixture) {
 	f.change(store.Change{Kind: store.Detach, Client: "c", Expiry: 60, ExpiresAt: f.millis() + 60_000})
 	has("detached with DISCONNECT", "c", nil)
 	due("detached with DISCONNECT", time.Hour)
+}
 
-	if f.backend.Shared {
-		// Skip the rest for a shared store, where the log's clock, not the test clock, determines
-		// when other nodes notice a lost connection.
-		return
+func testWillsOfLostConnections(f *fixture) {
+	for _, restart := range []func(){f.reopen, f.crash} {
+		f.connectWithWill("a", 600, &store.Will{ID: 1, Topic: "w", Delay: 100})
+		f.connectWithWill("b", 600, &store.Will{ID: 2, Topic: "w", Delay: 1000})
+		f.connectWithWill("c", 600, &store.Will{ID: 3, Topic: "w"})
+		f.change(store.Change{Kind: store.WillDone, Client: "c"})
+		restart()
+
+		f.expectDueWills("during the delay", f.lostAt("a")+99_999)
+		f.expectDueWills("after the delay", f.lostAt("a")+100_000, "a")
+		f.expectDueWills("a will is due no later than the expiry", f.lostAt("b")+600_000, "a", "b")
+
+		f.change(store.Change{Kind: store.Remove, Client: "a"})
+		f.connectWithWill("b", 600, &store.Will{ID: 4, Topic: "w", Delay: 100})
+		if f.backend.Shared { // any node may remove a session, so its will stays pending
+			f.expectDueWills("removed", f.millis()+3_600_000, "a")
+			f.append(store.Message{Topic: "w", QoS: 1, Client: "a", Will: true, WillID: 1})
+		}
+		f.expectDueWills("removed and connected", f.millis()+3_600_000)
 	}
-	connect("a", will)
-	connect("b", &store.Will{Topic: "w", Delay: 1000})
-	connect("c", &store.Will{Topic: "w"})
-	f.change(store.Change{Kind: store.WillDone, Client: "c"})
-	f.reopen() // as after a crash, no Detach was written for these connections
-	due("connection lost", 9*time.Second)
-	due("connection lost", 10*time.Second, "a")
-	// A will is due no later than the session's expiry.
-	due("connection lost", 60*time.Second, "a", "b")
-	f.change(store.Change{Kind: store.Remove, Client: "a"})
-	connect("b", will)
-	due("removed and connected", time.Hour)
+}
+
+// expectDueWills checks whose wills are due at the given time, which is in Unix milliseconds.
+func (f *fixture) expectDueWills(step string, now int64, want ...string) {
+	f.Helper()
+	if got, err := willsOf(f.store, time.UnixMilli(now)); err != nil || !slices.Equal(got, want) {
+		f.Errorf("%s: the wills of %q are due at %d (error %v), want %q", step, got, now, err, want)
+	}
 }
 
 // testDetachedWills checks that a will is published exactly once, regardless of what happened to
 // its session, and that a discarded will is not published.
 func testDetachedWills(f *fixture) {
-	if f.backend.Shared {
-		// Package sessionlog defines the rules for a shared store and tests them in a simulation.
-		return
-	}
-	connect := func(id uint64, qos byte, at int64) {
+	// A standalone store is told that the previous will is due. A shared one decides by its delay.
+	connect := func(id uint64, qos byte, delay uint32, at int64) {
 		f.Helper()
-		f.change(store.Change{Kind: store.Connect, Client: "c", Expiry: 60, WillAt: at, Will: &store.Will{ID: id, Topic: "w", QoS: qos}})
+		will := &store.Will{ID: id, Topic: "w", QoS: qos, Delay: delay}
+		if _, err := f.store.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 60, WillAt: at, Will: will}); err != nil {
+			f.Fatal(err)
+		}
 	}
 	expectPending := func(step string, want ...string) {
 		f.Helper()
-		if got, err := willsOf(f.store, f.clock.Now()); err != nil || !slices.Equal(got, want) {
-			f.Errorf("%s: the wills of %q are pending (error %v), want %q", step, got, err, want)
-		}
+		f.expectDueWills(step, f.millis(), want...)
 	}
 	publish := func(id uint64, qos byte, withdrawn bool) {
 		f.Helper()
 		f.append(store.Message{Topic: "w", Payload: []byte{byte(id)}, QoS: qos, Client: "c", Will: true, WillID: id, Withdrawn: withdrawn})
 	}
-	connect(1, 0, 0)
-	connect(2, 1, store.Immediately)
-	connect(3, 2, store.Immediately)
-	connect(4, 1, 0) // discards will 3, because its client reconnected in time
+	connect(1, 0, 0, 0)
+	connect(2, 1, 0, store.Immediately)
+	connect(3, 2, 10, store.Immediately)
+	connect(4, 1, 0, 0) // discards will 3, because its client reconnected in time
 	expectPending("replaced", "c", "c")
 	publish(3, 2, false)
 	f.reopen()
@@ -320,13 +315,7 @@ func testDetachedWills(f *fixture) {
 
 // A CONNECT that is refused after Connect has to restore the will that it has canceled.
 func testCanceledWill(f *fixture) {
-	connect := func(will store.Will) *store.Session {
-		old, err := f.store.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: &will})
-		if err != nil {
-			f.Fatal(err)
-		}
-		return old
-	}
+	connect := func(will store.Will) *store.Session { return f.connectWithWill("c", 1000, &will) }
 	connect(store.Will{ID: 1, Topic: "w", Delay: 100})
 	due := f.millis() + 100_000
 	f.change(store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: due})

@@ -95,9 +95,9 @@ func testChanges(f *fixture) {
 	f.expect("detach, then reopen", want)
 
 	f.clock.Advance(time.Second)
-	f.change(store.Change{Kind: store.Connect, Client: "c", Principal: "other", Expiry: 0xFFFFFFFF})
+	f.change(store.Change{Kind: store.Connect, Client: "c", Principal: "other", Expiry: neverExpires})
 	want.Connected, want.SentUpTo, want.Principal = true, f.opened(), "other"
-	want.Expiry, want.ExpiresAt = 0xFFFFFFFF, 0
+	want.Expiry, want.ExpiresAt = neverExpires, 0
 	f.expect("connect again", want)
 	f.change(store.Change{Kind: store.Connect, Client: "c", Clean: true})
 	want = store.Session{Client: "c", Connected: true, SentUpTo: f.opened(), Created: f.millis()}
@@ -201,11 +201,9 @@ func testReceived(f *fixture) {
 	f.change(store.Change{Kind: store.Release, Client: "c", PacketID: 301})
 	want.Received = []uint16{1, 65535}
 	f.expect("released", want)
-	if f.crash() {
-		got := f.load("c")
-		if got == nil || !slices.Equal(got.Received, want.Received) {
-			f.Errorf("after a crash: %+v, want packet IDs %v", got, want.Received)
-		}
+	f.crash()
+	if got := f.load("c"); got == nil || !slices.Equal(got.Received, want.Received) {
+		f.Errorf("after a crash: %+v, want packet IDs %v", got, want.Received)
 	}
 }
 
@@ -258,10 +256,8 @@ func testCheckpoint(f *fixture) {
 		}
 	}
 	check("checkpoint")
-	if !f.crash() {
-		f.reopen()
-	}
-	// In a shared store, the other nodes immediately finalize the sessions of a stopped node.
+	f.crash()
+	// In a shared store, the fence finalizes the sessions of a dead node.
 	follow = !f.backend.Shared
 	check("the process died")
 	// The checkpoints of a new run apply to a session only after its client has reconnected in that
@@ -284,48 +280,18 @@ func testCheckpoint(f *fixture) {
 func (f *fixture) connect(expiry uint32, ids ...string) {
 	f.Helper()
 	for _, id := range ids {
-		if _, err := f.store.Connect(&store.Change{Kind: store.Connect, Client: id, Expiry: expiry}); err != nil {
-			f.Fatalf("connect %q: %v", id, err)
-		}
+		f.connectWithWill(id, expiry, nil)
 	}
 }
 
-func testConnectedDuringCrash(f *fixture) {
-	if f.backend.Crash == nil {
-		return
+// connectWithWill makes this node the owner of a client ID, and returns its previous session.
+func (f *fixture) connectWithWill(id string, expiry uint32, w *store.Will) *store.Session {
+	f.Helper()
+	old, err := f.store.Connect(&store.Change{Kind: store.Connect, Client: id, Expiry: expiry, Will: w})
+	if err != nil {
+		f.Fatalf("connect %q: %v", id, err)
 	}
-	before := f.opened()
-	for id, expiry := range map[string]uint32{"ten": 10, "zero": 0, "never": 0xFFFFFFFF, "back": 10, "detached": 10} {
-		f.change(store.Change{Kind: store.Connect, Client: id, Expiry: expiry})
-	}
-	f.change(store.Change{Kind: store.Detach, Client: "detached", Expiry: 10, ExpiresAt: f.millis() + 10_000})
-	last := f.append(store.Message{Topic: "t", QoS: 1})
-	f.clock.Advance(time.Hour)
-	f.crash()
-	restart := f.millis()
-	for id, due := range map[string]int64{"ten": restart + 10_000, "zero": restart, "never": 0, "back": restart + 10_000} {
-		s := f.load(id)
-		if !s.Connected || s.ExpiresAt != due {
-			f.Errorf("%s: connected %v, expires at %d, want true and %d", id, s.Connected, s.ExpiresAt, due)
-		}
-		if f.backend.ManyQueues {
-			continue
-		}
-		if slices.Equal(s.SentUpTo, before) || !slices.ContainsFunc(s.SentUpTo,
-			func(p store.Position) bool { return p.Queue == last.Queue && p.Offset > last.Offset }) {
-			f.Errorf("%s: SentUpTo %v does not cover %v, which was written before the crash", id, s.SentUpTo, last)
-		}
-	}
-	if s := f.load("detached"); s.Connected || s.SentUpTo != nil {
-		f.Errorf("a detached session is connected, or has SentUpTo: %+v", s)
-	}
-	f.change(store.Change{Kind: store.Connect, Client: "back", Expiry: 10})
-	if s := f.load("back"); s.ExpiresAt != 0 {
-		f.Errorf("a reconnected session expires at %d", s.ExpiresAt)
-	}
-	f.expired(restart, "detached", "zero")
-	f.expired(restart+9_999, "detached", "zero")
-	f.expired(restart+10_000, "detached", "ten", "zero")
+	return old
 }
 
 // expired checks that exactly the wanted sessions, in any order, have expired by the given time,
@@ -345,7 +311,7 @@ func testExpired(f *fixture) {
 		f.change(store.Change{Kind: store.Connect, Client: id, Expiry: 100})
 		f.change(store.Change{Kind: store.Detach, Client: id, Expiry: 100, ExpiresAt: due})
 	}
-	f.change(store.Change{Kind: store.Connect, Client: "connected", Expiry: 0xFFFFFFFF})
+	f.change(store.Change{Kind: store.Connect, Client: "connected", Expiry: neverExpires})
 	f.expired(now + 999)
 	f.expired(now+1000, "a")
 	f.expired(now+100_000, "a", "b", "c")

@@ -56,12 +56,6 @@ func (s *sharing) observe(sh *store.Share) {
 // testShares tests a group in a clustered store, with a single node.
 func testShares(f *fixture) {
 	const filter = "$share/g/shares/#"
-	if shared := f.store.Clustered(); shared != f.backend.Shared {
-		f.Fatalf("Clustered is %v", shared)
-	}
-	if !f.backend.Shared {
-		return
-	}
 	if sh, err := f.store.Share(filter, 0); err != nil || sh != nil {
 		f.Fatalf("before the group exists: %+v, %v", sh, err)
 	}

@@ -1,28 +1,45 @@
 // Package storetest is the conformance suite that every store.Store must pass.
 //
-// A test calls Run with a function that creates an empty Backend, and each case gets its own. If
-// the Backend supports crashes, the suite also tests durability. Model is a reference
-// implementation of the session log, which implementations can use in their own tests.
+// A test calls Run with a function that creates an empty Backend, and each case gets its own. Every
+// case runs, unless Options.LeftOut gives a reason. Model is a reference implementation of the
+// session log, which implementations can use in their own tests.
 package storetest
 
 import (
+	"maps"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
+
+// Store is a store with the optional methods that the suite requires.
+type Store interface {
+	store.Store
+	store.Directory
+	// Bookmark returns a copy of the value of the last Bookmark change for q, or nil.
+	Bookmark(q store.Queue) ([]byte, error)
+}
+
+// Options selects the cases of a run, and their clock.
+type Options struct {
+	// LeftOut maps the name of each case that does not apply to the store to the reason.
+	LeftOut map[string]string
+	// FakeClock runs each case under synctest.Test.
+	FakeClock bool
+}
 
 // Backend is the storage behind a store, such as a directory or a cluster. It keeps its data from
 // one Open to the next.
 type Backend struct {
 	// Open opens the store. At most one store is open at a time.
-	Open func() (store.Store, error)
+	Open func() (Store, error)
 	// Crash stops the open store as a power loss would, without calling Close. The next Open finds
-	// only durable data. It is nil if the backend does not support crashes.
+	// only durable data. In a shared store, Crash returns once another node has fenced this one.
 	Crash func()
-	// TooLarge is a payload size that the store refuses, or 0 if it has no limit that can be
-	// tested.
+	// TooLarge is a payload size that the store refuses.
 	TooLarge int
 
 	// The remaining fields relax the suite for networked stores. Their zero values describe a store
@@ -34,7 +51,7 @@ type Backend struct {
 	Prefix string
 	// ManyQueues means that messages are ordered, and complete in order, only within a topic. After
 	// an append has completed, it may take a moment for the message to become readable and for its
-	// will to be removed. SentUpTo of a connected session is not checked.
+	// will to be removed. SentUpTo of a connected session is checked only in Connect's result.
 	ManyQueues bool
 	// QoS0ViaLog means that QoS 0 messages are written to the log and delivered from there.
 	QoS0ViaLog bool
@@ -42,13 +59,15 @@ type Backend struct {
 	// messages. If it is set, topics are also limited to about a hundred levels. 0 means the MQTT
 	// limit.
 	LongestTopic int
-	// NoRetained means that the store does not support retained messages, so the suite publishes
-	// none.
+	// NoRetained means that the store does not support retained messages, so the cases with other
+	// subjects publish none.
 	NoRetained bool
 	// Shared means that several nodes may share the store. Session times then come from the log
 	// instead of the test clock, a node that closes the store leaves its connected sessions to the
 	// other nodes, and a checkpoint takes effect after a short delay.
 	Shared bool
+	// FenceAfter is the least time between a crash and its fence in a shared store.
+	FenceAfter time.Duration
 	// Spread makes an external producer send messages to a topic of the open store, one at a time.
 	// Each message goes to a different queue than the previous one. Spread is nil if the store has
 	// only one queue.
@@ -82,11 +101,42 @@ func (c *Clock) Advance(d time.Duration) {
 
 // Run runs the suite. makeBackend returns an empty backend whose stores use clock as their time
 // source.
-func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
-	for _, c := range []struct {
-		name string
-		f    func(*fixture)
-	}{
+func Run(t *testing.T, o Options, makeBackend func(t *testing.T, clock *Clock) Backend) {
+	unmatched := maps.Clone(o.LeftOut)
+	for _, c := range cases() {
+		run := func(t *testing.T) {
+			f := &fixture{T: t, clock: NewClock()}
+			f.backend = makeBackend(t, f.clock)
+			if f.backend.Shared { // its log compares its own times with those in the changes
+				f.clock.Advance(f.backend.Now().Sub(f.clock.Now()))
+			}
+			defer f.close()
+			f.open()
+			c.run(f)
+		}
+
+		switch reason := o.LeftOut[c.name]; {
+		case reason != "":
+			t.Logf("left out: %s. %s", c.name, reason)
+			delete(unmatched, c.name)
+		case o.FakeClock:
+			testutil.Simulate(t, c.name, run)
+		default:
+			t.Run(c.name, run)
+		}
+	}
+	if len(unmatched) > 0 {
+		t.Errorf("these entries of LeftOut name no case, or give no reason: %q", unmatched)
+	}
+}
+
+type testCase struct {
+	name string
+	run  func(*fixture)
+}
+
+func cases() []testCase {
+	return []testCase{
 		{"messages reach the sink and readers unchanged", testMessages},
 		{"a publisher may reuse its buffers", testCopies},
 		{"every append completes once, in order, with the position that the sink sees", testOrder},
@@ -111,6 +161,7 @@ func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 		{"bookmarks are stored per queue", testBookmarks},
 		{"checkpoints advance only the sessions that follow them", testCheckpoint},
 		{"sessions that were connected during a crash expire", testConnectedDuringCrash},
+		{"messages from before a crash count as possibly sent", testSentBeforeCrash},
 		{"shared subscription groups are created, advanced and deleted", testGroups},
 		{"a node acquires and releases the units of a group", testShares},
 		{"the last retained message of a topic wins", testRetained},
@@ -118,21 +169,15 @@ func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 		{"retained messages keep their publishers", testRetainedPublishers},
 		{"a retained QoS 0 message is visible to later subscribers", testRetainedQoS0},
 		{"wills become due, are published and are replaced", testWills},
+		{"wills become due when their node stops or crashes", testWillsOfLostConnections},
 		{"a will is published once, regardless of its session", testDetachedWills},
 		{"Connect returns the will that it cancels", testCanceledWill},
 		{"expired sessions are listed, earliest first", testExpired},
 		{"client IDs of any length and content", testNames},
 		{"random changes match the model", testRandom},
+		{"random changes with checkpoints and due wills match the model", testRandomStandalone},
 		{"a change is visible before it completes", testVisible},
 		{"Close waits for appends, is idempotent, and refuses later calls", testClose},
 		{"acknowledged messages survive crashes", testCrash},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			f := &fixture{T: t, clock: NewClock()}
-			f.backend = makeBackend(t, f.clock)
-			defer f.close()
-			f.open()
-			c.f(f)
-		})
 	}
 }
