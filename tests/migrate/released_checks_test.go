@@ -83,6 +83,9 @@ func (n *releasedNode) checkAll() {
 	n.checkMessages()
 	n.checkReceipts()
 	n.checkUsers()
+	if n.format >= 6 {
+		n.checkMarkedWills()
+	}
 
 	expectBanned(n.t, n.node.TCP, "stolen")
 	n.expectText(n.run("bans", "list", "--json"), `"purge":true`)
@@ -92,7 +95,7 @@ func (n *releasedNode) checkAll() {
 	n.remote.ReceiveMessage("t/mirror", "", 0)
 }
 
-func (r *recording) hasUsers() bool { return r.generated != "" }
+func (r *recording) hasUsers() bool { return r.format >= 5 }
 
 func (n *releasedNode) checkUsers() {
 	if n.hasUsers() {
@@ -104,6 +107,9 @@ func (n *releasedNode) checkUsers() {
 func (n *releasedNode) checkMessages() {
 	n.checkPublishers()
 	n.checkOrderedGroup()
+	if n.format >= 6 {
+		n.checkEndedFilter()
+	}
 
 	// The session had received this message, and was then rewound.
 	resume(n.t, n.node.TCP, "rewound").ReceiveMessage("t/once", "again", 2)

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// samples04 and samples05 hold data that the binaries of versions 0.4 and 0.5 wrote. Do not
+// These directories hold data that the binaries of versions 0.4 to 0.6 wrote. Do not
 // regenerate it, because it stands for the data that users have. record.sh in each directory ran
 // one scenario on each store, and ended it with kill -9. The backup and the export were taken just
 // before that. The RocketMQ brokers were in memory, and brokers.json in rocketmq.zip has their
@@ -24,14 +24,16 @@ import (
 const (
 	samples04 = "testdata/51a2f37e/"
 	samples05 = "testdata/e3e72807/"
+	samples06 = "testdata/5fe25d37/"
 )
 
 // recording holds the values that record.sh printed for one store.
 type recording struct {
 	release, dir          string
+	format                int    // a sample has the features of its format and of all earlier ones
 	acknowledged, pending string // the positions of two commands
 	stalledJobs           []int  // the topics whose member of the ordered group had stalled
-	generated             string // the generated password of a user; empty if there are no users
+	generated             string // the generated password of a user
 
 	// The following fields apply only to RocketMQ.
 	beforeSnapshot int  // an offset of the session log before its last snapshot
@@ -42,12 +44,16 @@ type recording struct {
 func standaloneRecordings() []recording {
 	return []recording{
 		{
-			release: "0.4", dir: samples04, stalledJobs: []int{1, 4},
+			release: "0.4", format: 4, dir: samples04, stalledJobs: []int{1, 4},
 			acknowledged: "log-0-48-fffe1297799a71c9-1a2bd5f1c49", pending: "log-0-53-fffe750bcbe78974-1a2bd5f1ca0",
 		},
 		{
-			release: "0.5", dir: samples05, stalledJobs: []int{1, 4}, generated: "LR4YFK4Q3QQFXQXY66ZEVJTESM",
+			release: "0.5", format: 5, dir: samples05, stalledJobs: []int{1, 4}, generated: "LR4YFK4Q3QQFXQXY66ZEVJTESM",
 			acknowledged: "log-0-56-fffeccb031d7daa0-1a2cd35a9a4", pending: "log-0-61-fffe49839d77cbc6-1a2cd35a9e7",
+		},
+		{
+			release: "0.6", format: 6, dir: samples06, stalledJobs: []int{1, 4}, generated: "HHKYDMMIIE4ZYAC455SPRHOCZL",
+			acknowledged: "log-0-90-fffede1a51043d06-1a2d5e1c85d", pending: "log-0-95-fffe080b79a42799-1a2d5e1c8cb",
 		},
 	}
 }
@@ -56,13 +62,18 @@ func rocketMQRecordings() []recording {
 	const queue = "log-78b8bb63b325ec21-"
 	return []recording{
 		{
-			release: "0.4", dir: samples04, stalledJobs: []int{0, 2}, beforeSnapshot: 55, retainedInView: 3,
+			release: "0.4", format: 4, dir: samples04, stalledJobs: []int{0, 2}, beforeSnapshot: 55, retainedInView: 3,
 			acknowledged: queue + "5-fffea60303cdd76e-1a2bd5f2cd2", pending: queue + "6-fffee4a0ccd29fb6-1a2bd5f2d73",
 		},
 		{
-			release: "0.5", dir: samples05, stalledJobs: []int{1, 4}, beforeSnapshot: 65, retainedInView: 4,
+			release: "0.5", format: 5, dir: samples05, stalledJobs: []int{1, 4}, beforeSnapshot: 65, retainedInView: 3,
 			acknowledged: queue + "5-fffe043330b7707d-1a2cd35c546", pending: queue + "6-fffe734f0a48c1a9-1a2cd35c5c7",
 			repeatsConnect: true, generated: "ZA5WOL737V57F62G2JBYMC5F4H",
+		},
+		{
+			release: "0.6", format: 6, dir: samples06, stalledJobs: []int{1, 4}, beforeSnapshot: 89, retainedInView: 5,
+			acknowledged: queue + "8-fffe3940e7711e34-1a2d5e1e881", pending: queue + "9-fffea1434b3f477b-1a2d5e1e8ea",
+			generated: "ISYME2WZE5W4T7VHJKJOHH32ST",
 		},
 	}
 }
@@ -123,7 +134,7 @@ func TestReleasedRocketMQLogs(t *testing.T) {
 func TestReleasedRocketMQViews(t *testing.T) {
 	forEachRelease(t, rocketMQRecordings(), func(t *testing.T, n *releasedNode) {
 		dump := unzipRocketMQ(t, n.dir+"rocketmq.zip", n.options.Dir)
-		// The view ends before the last record, which only rewrites the retained message.
+		// The view ends before the last records, which only rewrite retained messages.
 		const queue = "MQTT_SYS_RETAINED/0"
 		system := dump["broker-system"]
 		system[queue] = system[queue][:n.retainedInView]
@@ -182,6 +193,7 @@ func get(t *testing.T, url string) string {
 
 func (n *releasedNode) checkSnapshotsLoaded(want string) {
 	metrics := get(n.t, "http://"+n.node.Exporter+"/metrics")
+	n.expectText(metrics, "rocketmqtt_rocketmq_retained_records_unreadable_total 0\n")
 	for _, line := range []string{"snapshots_loaded_total " + want, "records_unreadable_total 0", "resets_total 0"} {
 		if !strings.Contains(metrics, "rocketmqtt_rocketmq_session_"+line+"\n") {
 			n.t.Errorf("the metrics of the session log lack %q", line)
