@@ -98,9 +98,7 @@ func twoTopics(b *broker) [2]string {
 // already sent.
 func TestUnavailableQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if queues == 1 {
-			return // the test needs several queues
-		}
+		useSeveralQueues(t)
 		o, with := withOutages()
 		b := newBroker(t, with)
 		topics := twoTopics(b)
@@ -169,9 +167,7 @@ func TestOrderWhenQueueRecoversDuringResend(t *testing.T) {
 // [MQTT-4.6.0-1].
 func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if queues == 1 {
-			return
-		}
+		useSeveralQueues(t)
 		for qos := byte(1); qos <= 2; qos++ {
 			o, with := withOutages()
 			b := newBroker(t, with)
@@ -197,9 +193,7 @@ func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
 // An unavailable queue does not block the other queues of a shared subscription either.
 func TestUnavailableQueueShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if queues == 1 {
-			return
-		}
+		useSeveralQueues(t)
 		o, with := withOutages()
 		b := newBroker(t, with)
 		topics := twoTopics(b)

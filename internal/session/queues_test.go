@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"testing"
 	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
@@ -17,8 +18,18 @@ var queues = func() store.Queue {
 	if os.Getenv("ROCKETMQTT_SESSION_QUEUES") == "1" {
 		return 1
 	}
-	return 3
+	return severalQueues
 }()
+
+const severalQueues = 3
+
+// useSeveralQueues overrides ROCKETMQTT_SESSION_QUEUES for a test that is about the interplay of
+// queues. The test must not be parallel.
+func useSeveralQueues(t *testing.T) {
+	configured := queues
+	queues = severalQueues
+	t.Cleanup(func() { queues = configured })
+}
 
 // manyQueues makes the embedded store look like a store with several queues. As on RocketMQ, a
 // topic's hash selects its queue, and the queues are delivered concurrently. Offsets come from the

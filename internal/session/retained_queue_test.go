@@ -37,9 +37,7 @@ func (l *lateQueue) isHidden(q store.Queue) bool { return q == l.queue && !l.the
 // disappeared, the message arrives through the replay instead.
 func TestPendingReplayWithNewQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if queues == 1 {
-			return // the only queue exists from the start
-		}
+		useSeveralQueues(t)
 		for _, gone := range []bool{false, true} {
 			for qos := byte(1); qos <= 2; qos++ {
 				retainedInNewQueue(t, qos, gone)

@@ -123,6 +123,7 @@ func (o *outcome) of(t *testing.T, run func()) {
 // skippedOnRocketMQ returns the names of the tests that are not run on RocketMQ, with the reasons.
 func skippedOnRocketMQ() map[string]string {
 	return map[string]string{
+		"identifierAfterFullStore": "It needs a full store, which only the embedded log can simulate.",
 		"transientError": "It needs a full store, which only the embedded log can simulate. " +
 			"The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
 	}

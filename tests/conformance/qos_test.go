@@ -22,6 +22,7 @@ func qosTests() []test {
 		{"", "4.3.3-7", sentBeforeExpiry},
 		{"4.3.3-2", "4.3.3-8", acceptedAtQoS2},
 		{"", "4.3.3-9", identifierAfterRefusal},
+		{"", "4.3.3-9", identifierAfterFullStore},
 		{"4.3.3-2", "4.3.3-10", repeatedBeforePubrel},
 		{"4.3.3-2", "4.3.3-11 4.3.3-12", identifierAfterPubcomp},
 		{"", "4.3.3-13", expiredBeforePubrel},
@@ -184,8 +185,8 @@ func acceptedAtQoS2(r *run) {
 	sub.ReceiveMessage(r.topic, "m", 2)
 }
 
-// After a publish is refused, because of its topic or because the store is full, its packet
-// identifier can be reused immediately for a new message.
+// After a publish is refused because of its topic, its packet identifier can be reused immediately
+// for a new message.
 func identifierAfterRefusal(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
@@ -195,10 +196,11 @@ func identifierAfterRefusal(r *run) {
 	}
 	pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
 	sub.ReceiveMessage(r.topic, "m", 2)
-	if r.full == nil { // there is no full store on RocketMQ; see skippedOnRocketMQ
-		return
-	}
-	pub = r.dialTo(r.full)
+}
+
+// The same holds for a publish that is refused because the store is full.
+func identifierAfterFullStore(r *run) {
+	pub := r.dialTo(r.full)
 	pub.MustSend(r.hello("pub"))
 	mqtttest.Expect[mqtt.Connack](pub)
 	for range 2 {

@@ -30,10 +30,11 @@ func TestConnectWithoutClientID(t *testing.T) { onStores(t, testConnectWithoutCl
 
 func testConnectWithoutClientID(t *testing.T, start starter) {
 	b := start(t, broker.Options{})
-	forEach(t, func(t *testing.T, l library, v mqtt.Version) {
-		if l.name == mqttjs().name || v == mqtt.V31 {
-			return // MQTT.js generates its own ID, and MQTT 3.1 does not allow an empty one
-		}
+	leftOut := map[string]string{
+		mqttjs().name:     "MQTT.js generates its own ID.",
+		mqtt.V31.String(): "MQTT 3.1 does not allow an empty ID.",
+	}
+	forEachExcept(t, leftOut, func(t *testing.T, l library, v mqtt.Version) {
 		open := l.open(t, b)
 		one, two := open(), open()
 		first := mustConnect(t, one, connectOptions{version: v})

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -108,8 +109,19 @@ func libraries() []library {
 // forEach runs f in parallel for each library and each MQTT version that it supports.
 func forEach(t *testing.T, f func(t *testing.T, l library, v mqtt.Version)) {
 	t.Helper()
+	forEachExcept(t, nil, f)
+}
+
+// forEachExcept is like forEach. leftOut maps the names of libraries and versions to the reason why
+// the test does not apply to them.
+func forEachExcept(t *testing.T, leftOut map[string]string, f func(t *testing.T, l library, v mqtt.Version)) {
+	t.Helper()
 	for _, l := range libraries() {
 		for _, v := range l.versions {
+			if reason := cmp.Or(leftOut[l.name], leftOut[v.String()]); reason != "" {
+				t.Logf("left out: %s/%s. %s", l.name, v, reason)
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/%s", l.name, v), func(t *testing.T) {
 				t.Parallel()
 				f(t, l, v)

@@ -72,10 +72,9 @@ func TestMessageExpiry(t *testing.T) { onStores(t, testMessageExpiry) }
 func testMessageExpiry(t *testing.T, start starter) {
 	const waits, expiry = 2 * time.Second, 100
 	b := start(t, broker.Options{})
-	forEach(t, func(t *testing.T, l library, v mqtt.Version) {
-		if v != mqtt.V5 {
-			return
-		}
+	const reason = "Messages expire only in MQTT 5."
+	leftOut := map[string]string{mqtt.V31.String(): reason, mqtt.V311.String(): reason}
+	forEachExcept(t, leftOut, func(t *testing.T, l library, v mqtt.Version) {
 		open, topic := l.open(t, b), prefix(t)
 		offline := connectOptions{version: v, id: topic + "-sub", persistent: true}
 		sub, pub := open(), open()

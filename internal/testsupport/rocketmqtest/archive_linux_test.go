@@ -20,8 +20,7 @@ func TestArchive(t *testing.T) {
 	testutil.Must(t, err)
 	if err := exec.CommandContext(t.Context(), java, "-XX:ArchiveClassesAtExit="+filepath.Join(t.TempDir(), "a.jsa"),
 		"-version").Run(); err != nil {
-		t.Log("this JDK cannot create class archives:", err)
-		return
+		t.Fatal("this JDK cannot create class archives; install JDK 13 or later:", err)
 	}
 	testutil.Must(t, Archive(t.Context(), fastestVersion))
 	c := Start(t, Options{Version: fastestVersion})
