@@ -57,6 +57,8 @@ func (b *Broker) Subscribe(ctx context.Context, filter, durable string, handle f
 	switch {
 	case handle == nil:
 		err = invalid(errors.New("the handler is nil"))
+	case topic.TooDeep(filter):
+		err = invalid(fmt.Errorf("invalid topic filter: %w", topic.ErrTooDeep))
 	case !topic.ValidFilter(filter) || !utf8.ValidString(filter):
 		err = invalid(errors.New("invalid topic filter"))
 	case strings.HasPrefix(filter, "$share/"):

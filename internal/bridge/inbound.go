@@ -175,7 +175,7 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.Counters.Echoes.Add(1)
 		return false
 	case !mapped:
-		r.dropIncoming(consumer.DropUnmapped, source, "no topic rule maps the message to a valid topic")
+		r.dropIncoming(consumer.DropUnmapped, source, explainUnmapped(name))
 		return false
 	}
 	// On RocketMQ, a QoS 2 change takes two writes, so one with a lower QoS would overtake it.

@@ -25,7 +25,7 @@ func (r *relay) enqueue(m *message) {
 	r.retained.outgoing(m)
 	switch {
 	case !mapped:
-		r.dropOutgoing(m, consumer.DropUnmapped, "no topic rule maps the message to a valid topic")
+		r.dropOutgoing(m, consumer.DropUnmapped, explainUnmapped(m.topic))
 	case r.link.remote == nil && r.phase != consumer.Connecting && !r.keepsOffline(m),
 		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && r.Session.PredatesAttach(m.PacketID):
 		r.dropOffline(m)

@@ -76,6 +76,8 @@ func (r *Rule) validate() error {
 		return errors.New("a prefix cannot contain wildcards")
 	case r.Pattern == "" && (r.LocalPrefix == "" || r.RemotePrefix == ""):
 		return errors.New("an empty pattern needs both prefixes")
+	case topic.TooDeep(r.localFilter()) || topic.TooDeep(remote):
+		return topic.ErrTooDeep
 	case localErr != nil || remoteErr != nil || !topic.ValidFilter(r.localFilter()) || !topic.ValidFilter(remote):
 		return errors.New("the prefix and the pattern do not form a valid topic filter")
 	case r.Out && (localShared || remoteShared):
@@ -135,7 +137,7 @@ func routesOf(rules []Rule) (out, in routes) {
 }
 
 // translate returns the name of a topic on the other side. As in mosquitto, the first matching rule
-// with a prefix decides. ok is false if no rule matches or the result is not a valid topic.
+// with a prefix decides. ok is false if no rule matches or the result is invalid or too deep.
 func (rs routes) translate(name string) (mapped string, ok bool) {
 	for i := range rs {
 		r := &rs[i]
@@ -144,11 +146,19 @@ func (rs routes) translate(name string) (mapped string, ok bool) {
 		}
 		if r.from != "" || r.to != "" {
 			mapped = r.to + strings.TrimPrefix(name, r.from)
-			return mapped, topic.ValidName(mapped)
+			return mapped, topic.ValidName(mapped) && !topic.TooDeep(mapped)
 		}
 		ok = true
 	}
 	return name, ok
+}
+
+// explainUnmapped returns the reason for a drop, given the result of a failed translate.
+func explainUnmapped(mapped string) string {
+	if topic.TooDeep(mapped) {
+		return topic.ErrTooDeep.Error()
+	}
+	return "no topic rule maps the message to a valid topic"
 }
 
 // subscriptions returns the filters to subscribe to, each with the highest QoS of its rules.

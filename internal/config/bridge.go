@@ -287,8 +287,9 @@ func (l *loader) checkBridge(b *Bridge, prefix string) {
 		l.fail("%s: want an IP address", l.withSource(prefix+"bindAddress"))
 	}
 	if name := b.NotificationTopic; b.Notifications != bridge.NotifyNone &&
-		(!topic.ValidName(name) || !session.Publishable(name, l.config.Topics.ClientEvents)) {
-		l.warn("%snotificationTopic: %q has a wildcard or is reserved, so the bridge sends no notifications", prefix, name)
+		(!topic.ValidName(name) || topic.TooDeep(name) || !session.Publishable(name, l.config.Topics.ClientEvents)) {
+		l.warn("%snotificationTopic: %q has more than %d levels, has a wildcard or is reserved, so the bridge sends no notifications",
+			prefix, name, topic.MaxLevels)
 		b.Notifications = bridge.NotifyNone
 	}
 }

@@ -61,7 +61,11 @@ func (c *Consumer) IsIncoming(rec *store.Record) bool { return rec.Origin == c.o
 
 // ClearRetained deletes a retained message on behalf of the remote broker.
 func (c *Consumer) ClearRetained(name string) *mqtt.Error {
-	_, fault := c.m.Publish(&store.Message{
+	publish := c.m.PublishAt
+	if topic.TooDeep(name) { // an earlier version stored it, and the bridge would retry forever
+		publish = c.m.publishUnchecked
+	}
+	_, fault := publish(&store.Message{
 		Topic: name, QoS: 1, Retain: true, Origin: c.origin, Publisher: store.NewPublisher(c.id, c.principal),
 	})
 	return fault

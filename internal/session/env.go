@@ -105,21 +105,34 @@ func (e *env) printable(name string) bool {
 	return e.opts.ControlCharacters || topic.Printable(name)
 }
 
-// mayPublish reports whether clients may use name as the topic of a PUBLISH or a will message.
-func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Reserved) }
+// checkName returns an error if no new message may have the given topic, which is valid in MQTT and
+// has passed checkDelayed. Clients, wills, bridges and operators share this rule.
+func (e *env) checkName(name string) *mqtt.Error {
+	switch {
+	case !e.printable(name):
+		return unprintableFault(name)
+	case topic.TooDeep(name):
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: tooDeep, LogFields: []any{"topic", name}}
+	case !Publishable(name, e.opts.Reserved):
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: []any{"topic", name}}
+	}
+	return nil
+}
+
+func unprintableFault(name string) *mqtt.Error {
+	return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"}}
+}
 
 // checkTopic returns an error if p has a topic that no client may publish to. name is the topic of
 // p. It is not checked again if it equals checked, a topic that has already been accepted.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
-	if (p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic))) || (name != checked && !e.printable(name)) {
-		return &mqtt.Error{
-			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"},
-		}
+	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) {
+		return unprintableFault(name)
 	}
-	if name != checked && !e.mayPublish(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: []any{"topic", name}}
+	if name == checked {
+		return nil
 	}
-	return nil
+	return e.checkName(name)
 }
 
 // authorizerName returns the name of the authorization server for log messages.

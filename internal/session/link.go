@@ -278,7 +278,7 @@ func (l *link) ackPacketLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) mqt
 
 var reasonOf = map[mqtt.ReasonCode]string{
 	mqtt.QuotaExceeded:    "the store is full, the message is too large, or there are too many retained messages",
-	mqtt.TopicNameInvalid: "the first-level topic is reserved or cannot be stored",
+	mqtt.TopicNameInvalid: tooDeep + " or control characters, or the first-level topic is reserved or cannot be stored",
 	mqtt.UnspecifiedError: storeFailed,
 	mqtt.NotAuthorized:    mayNotPublish,
 

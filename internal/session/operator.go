@@ -112,24 +112,26 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 // no room to retain it. The offset is -1 for a QoS 0 message and for a delayed message.
 func (m *Manager) PublishAt(msg *store.Message) (store.Position, *mqtt.Error) {
 	about := []any{"topic", msg.Topic}
-	name, malformed := m.checkDelayed(msg.Topic)
+	name, fault := m.checkDelayed(msg.Topic)
+	if fault == nil {
+		fault = m.checkName(name)
+	}
 	switch {
 	case !topic.ValidName(msg.Topic) || !utf8.ValidString(msg.Topic):
 		return noPosition, &mqtt.Error{
 			Code: mqtt.TopicNameInvalid, Reason: "invalid topic name",
 			LogFields: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards"),
 		}
-	case !m.printable(msg.Topic):
-		return noPosition, &mqtt.Error{
-			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters"),
-		}
-	case malformed != nil:
-		return noPosition, malformed
-	case !m.mayPublish(name):
-		return noPosition, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: about}
+	case fault != nil:
+		return noPosition, fault
 	case msg.Retain && !m.opts.Capabilities.Retain:
 		return noPosition, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
+	return m.publishUnchecked(msg)
+}
+
+// publishUnchecked is PublishAt without the validation.
+func (m *Manager) publishUnchecked(msg *store.Message) (store.Position, *mqtt.Error) {
 	delay := m.isDelayed(msg.Topic)
 	if msg.Retain && !delay {
 		store.PaceRetained(m.opts.Store, msg.Topic)

@@ -133,6 +133,7 @@ const (
 	storeFailed           = "the store is not available"
 	storeUnavailable      = "RocketMQ is unavailable"
 	unprintable           = "the topic contains control characters"
+	tooDeep               = "the topic has more than 128 levels"
 	reservedTopic         = "the first-level topic is reserved"
 	mayNotPublish         = "the client may not publish to this topic"
 	mayNotRead            = "the client may not read any topic that matches this filter"

@@ -64,6 +64,10 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	filter := string(f.Filter)
 	c.m.noteQueueUse(filter)
 	group, inner, shared, err := topic.ParseFilter(filter, c.m.opts.QueuePrefix)
+	if topic.TooDeep(inner) {
+		c.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: tooDeep, LogFields: []any{"filter", filter}})
+		return nil, mqtt.TopicFilterInvalid, nil
+	}
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
 		c.report(msgSubscriptionRefused, &mqtt.Error{
 			Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved",

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -20,16 +19,10 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 		return nil
 	case !c.m.opts.Capabilities.Will || (p.Will.Retain && !c.m.opts.Capabilities.Retain):
 		return refusedWill(p, append(about, "hint", enableHint))
-	case !c.m.printable(string(p.Will.Topic)):
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
 	case malformed != nil:
 		return malformed
-	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(name):
-		return &mqtt.Error{
-			Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", LogFields: about,
-		}
 	}
-	return nil
+	return c.m.checkName(name)
 }
 
 // refusedWill returns the error for a CONNECT with a will that the node does not support. Refusing

@@ -169,12 +169,15 @@ func (e *explainer) isRecent(ev *Event) bool { return e.now.Sub(ev.last) < recen
 func (e *explainer) ago(t time.Time) string { return roughly(e.now.Sub(t)) + " ago" }
 
 func (e *explainer) checkTopic() bool {
+	_, delays := e.a.opts.Sessions.Delays()
 	switch {
 	case strings.ContainsAny(e.topic, "+#"):
 		return e.stop(fmt.Sprintf("%q is a topic filter, not a topic name", e.topic),
 			"give the topic exactly as it is published, without + or #")
 	case !topic.ValidName(e.topic):
 		return e.stop(fmt.Sprintf("%q is not a valid MQTT topic", e.topic), "a topic must be 1 to 65535 bytes of UTF-8, without U+0000")
+	case topic.TooDeep(e.topic) && (!delays || !topic.IsDelayed(e.topic)):
+		return e.stop("publishes to this topic are refused: "+topic.ErrTooDeep.Error(), "use fewer levels")
 	case topic.IsDelayed(e.topic):
 		return e.checkDelayedTopic()
 	case !router.MayPublish(topic.First(e.topic)):

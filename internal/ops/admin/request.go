@@ -159,6 +159,8 @@ func checkRequestTopics(r *Request) error {
 		switch {
 		case !topic.ValidName(name) || !topic.Printable(name):
 			return invalid(name, "use a topic without wildcards and control characters")
+		case topic.TooDeep(name):
+			return invalid(name, fmt.Sprintf("use a topic with at most %d levels", topic.MaxLevels))
 		case !session.Publishable(name, "") || isDelayed(name):
 			return invalid(name, "use a first-level topic that is not reserved")
 		// each request would create a RocketMQ topic

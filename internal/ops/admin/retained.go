@@ -211,14 +211,17 @@ func (c *clearing) Appended(_ uint64, _ store.Position, err error) {
 	}
 }
 
+// checkFilter also accepts a topic name of any depth, so that an operator can select a message that
+// an earlier version has stored.
 func checkFilter(filter string) error {
-	if topic.ValidFilter(filter) && router.MaySubscribe(topic.First(filter)) && filter != store.P2P {
+	if (topic.ValidFilter(filter) || topic.ValidName(filter)) && router.MaySubscribe(topic.First(filter)) && filter != store.P2P {
 		return nil
 	}
-	return &Error{
-		Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter),
-		Hint: "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#",
+	hint := "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#"
+	if topic.TooDeep(filter) {
+		hint = fmt.Sprintf("use a filter with at most %d levels", topic.MaxLevels)
 	}
+	return &Error{Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: hint}
 }
 
 func checkTopic(name string) error {

@@ -9,12 +9,14 @@
 // The functions do not allocate, keep no state, and do not retain their arguments. They operate on
 // bytes, because the packet decoder has already checked that a name is well-formed UTF-8.
 //
-// Names and filters with more than [MaxLevels] levels are rejected. The specification has no such
-// limit. Ours bounds the cost of a single name and the depth of any code that walks its levels.
-// Without it, a 64 KiB name that consists only of slashes would be 65,536 levels deep.
+// Filters and the names of new messages may have at most [MaxLevels] levels. The specification has
+// no such limit. For filters, it bounds the depth of the trie, and thus of every match. For names,
+// the entrances of messages apply it with [TooDeep]. Readers must not, because versions up to 0.6
+// acknowledged deeper names. Their cost has to stay linear in the length of a name.
 package topic
 
 import (
+	"fmt"
 	"iter"
 	"strings"
 )
@@ -31,23 +33,29 @@ const (
 // text is a name or filter, either as bytes from a packet or as a stored string.
 type text interface{ ~string | ~[]byte }
 
-// ValidName reports whether b is a valid topic name for a PUBLISH or a will message. It must have 1
-// to MaxLength bytes and at most MaxLevels levels, and contain neither wildcards nor U+0000. Names
-// that start with '$' are valid, and the caller decides who may use them.
+// ValidName reports whether MQTT allows b as a topic name. It must have 1 to MaxLength bytes, and
+// contain neither wildcards nor U+0000. Names that start with '$' are valid, and the caller decides
+// who may use them. The name of a new message must also not be [TooDeep].
 func ValidName[T text](b T) bool {
 	if len(b) == 0 || len(b) > MaxLength { // [MQTT-4.7.3-1] [MQTT-4.7.3-3]
 		return false
 	}
-	levels := 1
 	for i := range len(b) {
 		switch b[i] {
 		case '+', '#', 0: // [MQTT-4.7.1-1] [MQTT-4.7.3-2]
 			return false
-		case '/':
-			levels++
 		}
 	}
-	return levels <= MaxLevels
+	return true
+}
+
+// ErrTooDeep explains the refusal of a name or filter that is [TooDeep].
+var ErrTooDeep = fmt.Errorf("the topic has more than %d levels", MaxLevels)
+
+// TooDeep reports whether a name or filter has more than MaxLevels levels. Most names are too short
+// for that, and cost only a comparison.
+func TooDeep(name string) bool {
+	return len(name) >= MaxLevels && strings.Count(name, "/") >= MaxLevels
 }
 
 // ValidFilter reports whether f is a valid topic filter. It must have 1 to MaxLength bytes and at

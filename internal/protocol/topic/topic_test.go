@@ -36,9 +36,21 @@ func TestValidName(t *testing.T) {
 	f("日本/東京", true)
 	f(strings.Repeat("a", MaxLength), true) // [MQTT-4.7.3-3]
 	f(strings.Repeat("a", MaxLength+1), false)
-	f(strings.Repeat("/", MaxLevels-1), true) // our limit
-	f(strings.Repeat("/", MaxLevels), false)
-	f(strings.Repeat("/", MaxLength), false)
+	f(strings.Repeat("/", MaxLength), true) // only too deep
+}
+
+func TestTooDeep(t *testing.T) {
+	for name, want := range map[string]bool{
+		strings.Repeat("a", MaxLength):    false,
+		strings.Repeat("/", MaxLevels-1):  false,
+		strings.Repeat("a/", MaxLevels-1): false,
+		strings.Repeat("/", MaxLevels):    true,
+		strings.Repeat("/", MaxLength):    true,
+	} {
+		if got := TooDeep(name); got != want {
+			t.Errorf("TooDeep(%.20q) = %v for %d bytes", name, got, len(name))
+		}
+	}
 }
 
 func TestValidFilter(t *testing.T) {

@@ -173,7 +173,7 @@ func (c *converter) sessionOf(cl *client) *exportfile.Session {
 	}
 	for _, sub := range cl.subscriptions {
 		if sub.Validate() != nil {
-			_ = c.w.LeaveOut("subscription", cl.id+": "+sub.Filter, "its filter or options are invalid")
+			_ = c.w.LeaveOut("subscription", cl.id+": "+sub.Filter, "it has more than 128 levels, or its filter or options are invalid")
 			continue
 		}
 		s.Subscriptions = append(s.Subscriptions, sub)
@@ -258,7 +258,7 @@ func (c *converter) reportUnlisted() {
 	}
 }
 
-var errUnusable = errors.New("it is missing from mosquitto.db, or its topic or properties are invalid")
+var errUnusable = errors.New("it is missing from mosquitto.db, its topic has more than 128 levels, or its topic or properties are invalid")
 
 func (c *converter) load(id storeID) (m message, content exportfile.Content, err error) {
 	l := c.messages[id]
@@ -270,7 +270,7 @@ func (c *converter) load(id storeID) (m message, content exportfile.Content, err
 		return m, content, err
 	}
 	content, err = exportfile.NewContent(m.topic, m.payload, m.properties, m.expires)
-	if err != nil || content.Validate() != nil {
+	if err != nil || content.Validate() != nil || topic.TooDeep(m.topic) {
 		return m, content, errUnusable
 	}
 	content.SetPublisher(m.source, m.user)

@@ -254,23 +254,34 @@ func (f *fields) origin() uint64 {
 }
 
 // readTopic returns the MQTT topic on which to deliver the message. This is the topic that an
-// application specified, or else the topic that the message was published to. If the result is not
-// a valid MQTT topic name, readTopic falls back to ApsaraMQ's properties, and then to the name of
-// the RocketMQ topic.
+// application specified, or else the topic that the message was published to. If the message names
+// neither, readTopic falls back to ApsaraMQ's properties, and then to the name of the RocketMQ
+// topic. An invalid name is never replaced, because the message would reach the wrong subscribers.
 func (d *Decoder) readTopic(f *fields, m *message.Message) (_ string, shownAs *string, _ error) {
 	name := d.namedTopic(f)
-	if !validTopic(name) {
+	if name == nil && f.topic64 == nil {
 		name, shownAs = d.readApsaraTopic(f, bytes.TrimPrefix(m.Topic, []byte(d.TopicPrefix)))
 	}
 	if !validTopic(name) {
-		return "", nil, fmt.Errorf("message at physical offset %d, topic %.200q: %w", m.PhysicalOffset, name, errNoTopic)
+		return "", nil, topicError(m, name, errNoTopic)
 	}
-	return d.internTopic(name), shownAs, nil
+
+	// The messages of other producers enter here, whereas a node's have been acknowledged.
+	interned := d.internTopic(name)
+	if f.node == nil && topic.TooDeep(interned) {
+		return "", nil, topicError(m, name, topic.ErrTooDeep)
+	}
+	return interned, shownAs, nil
+}
+
+// topicError puts the name last, because the log truncates long values.
+func topicError(m *message.Message, name []byte, cause error) error {
+	return fmt.Errorf("message at physical offset %d: %w: %.200q", m.PhysicalOffset, cause, name)
 }
 
 // namedTopic returns the MQTT topic given by the message's properties. As in the Java proxy
 // (PushAction), mqttRealTopic takes precedence over originMqttTopic, which takes precedence over
-// the LMQ names.
+// the LMQ names. The result is nil if there is no such property, or if its base64 is invalid.
 func (d *Decoder) namedTopic(f *fields) []byte {
 	if f.appTopic != nil {
 		return f.appTopic
@@ -280,15 +291,13 @@ func (d *Decoder) namedTopic(f *fields) []byte {
 		return name
 	}
 	if bytes.Contains(f.ext, []byte(extRealTopic)) {
-		if name, ok := jsonMember(d.copyValue(f.ext), extRealTopic); ok {
+		if name, ok := jsonMember(d.copyValue(f.ext), extRealTopic); ok && len(name) > 0 {
 			return name
 		}
 	}
 	if f.topic == nil {
 		name, spelling := topicFromLMQs(f.dispatch, d.copyValue)
-		if validTopic(name) {
-			f.spelling = spelling
-		}
+		f.spelling = spelling
 		return name
 	}
 	return f.topic

@@ -11,6 +11,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 func TestTopicOfForeignMessages(t *testing.T) {
@@ -28,13 +30,7 @@ func TestTopicOfForeignMessages(t *testing.T) {
 		"originMqttTopic\x01t1/a\x02extData\x01{\"mqttRealTopic\":\"x\"} y\x02":       "t1/a",
 		"originMqttTopic\x01t1/a\x02extData\x01[\"mqttRealTopic\"]\x02":               "t1/a",
 		"originMqttTopic\x01t1/a\x02originMqttTopicBase64\x01AWI=\x02":                "\x01b",
-		"originMqttTopicBase64\x01no base64\x02":                                      "t1",
-		"originMqttTopic\x01t1/+\x02":                                                 "t1",
-		"originMqttTopic\x01t1/#\x02":                                                 "t1",
-		"originMqttTopic\x01\xFF\x02":                                                 "t1",
-		"originMqttTopic\x01a\x00\x02":                                                "t1",
-		"mqttTopic\x01#\x02originMqttTopic\x01t1/a\x02":                               "t1",
-		"originMqttTopic\x01" + strings.Repeat("/", 200) + "\x02":                     "t1",
+		"originMqttTopic\x01t1/a\x02extData\x01{\"mqttRealTopic\":\"\"}\x02":          "t1/a",
 		"extData\x01{\"mqttRealTopic\":\"\\uD83D\\uDE80\\u00e9\\b\\f\\n\\r\\t\"}\x02": "\U0001F680\u00e9\b\f\n\r\t",
 
 		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02":                       "t1/r1",
@@ -62,6 +58,34 @@ func TestTopicOfForeignMessages(t *testing.T) {
 	if _, err := d.Decode(m); !errors.Is(err, errNoTopic) {
 		t.Errorf("no topic at all: %v", err)
 	}
+}
+
+func TestRejectedTopicIsNotReplaced(t *testing.T) {
+	deep := "t1" + strings.Repeat("/x", topic.MaxLevels)
+	for props, want := range map[string]error{
+		"originMqttTopicBase64\x01no base64":        errNoTopic,
+		"originMqttTopicBase64\x01=":                errNoTopic,
+		"originMqttTopic\x01t1/+":                   errNoTopic,
+		"originMqttTopic\x01t1/#":                   errNoTopic,
+		"originMqttTopic\x01\xFF":                   errNoTopic,
+		"originMqttTopic\x01a\x00":                  errNoTopic,
+		"mqttTopic\x01#\x02originMqttTopic\x01t1/a": errNoTopic,
+		"extData\x01{\"mqttRealTopic\":\"t1/#\"}":   errNoTopic,
+		"INNER_MULTI_DISPATCH\x01%LMQ%t1%\xFF%":     errNoTopic,
+
+		"mqttTopic\x01" + deep:           topic.ErrTooDeep,
+		"originMqttTopic\x01" + deep:     topic.ErrTooDeep,
+		"mqttRealTopic\x01" + deep:       topic.ErrTooDeep,
+		"mqttSecondTopic\x01" + deep[2:]: topic.ErrTooDeep,
+	} {
+		if got, err := NewDecoder().Decode(storedMessage([]byte("x"), props+"\x02")); !errors.Is(err, want) {
+			t.Errorf("%q: got %q and %v, want %v", props, got.Record.Topic, err, want)
+		}
+	}
+
+	acknowledged := &store.Message{Topic: deep, Payload: []byte("x")}
+	got := roundTrip(t, new(Encoder), NewDecoder(), acknowledged)
+	checkRecord(t, &got.Record, acknowledged)
 }
 
 // A Java proxy redelivers an unacknowledged message by storing it again for that one client. Decode

@@ -11,6 +11,9 @@ import (
 // All other subscribers have already received the original.
 var errRetry = errors.New("the message is a Java proxy's redelivery to one of its own clients")
 
+// IsRedelivery reports whether Decode has rejected a message as a Java proxy's redelivery.
+func IsRedelivery(err error) bool { return errors.Is(err, errRetry) }
+
 // topicFromLMQs derives an MQTT topic from a message's list of LMQ names, or returns nil if it
 // cannot. The last name without a wildcard is used, as in the Java proxy
 // (LmqQueueStoreManager.toLmqMessage). The keep callback must return a writable copy of its

@@ -152,7 +152,7 @@ func (s *Source) fill(key store.Queue, gap index.Range) error {
 	_, err = p.Each(ctx, decoder, func(m *logical.Message) (more bool, err error) {
 		rec := index.Record{Offset: q.Offsets.Logical(m.Offset), Sum: messageSum(m.PhysicalOffset, m.StoredAt)}
 		duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
-		if !m.Undeliverable && !m.FromNode {
+		if s.checkDeliverable(q.Queue, m) && !m.FromNode {
 			q.NoteOtherWriters()
 		}
 		duplicate, err := duplicates.IsDuplicate(ctx, &m.Decoded, m.Offset)

@@ -69,6 +69,21 @@ func (s *Source) GetDecoder() *codec.Decoder {
 	return d
 }
 
+// checkDeliverable reports whether a message from a backlog can be delivered. It logs one that
+// cannot, because no tailer may have seen it. Only tailers count such messages, because a backlog
+// can be read many times.
+func (s *Source) checkDeliverable(q *cluster.Queue, m *logical.Message) bool {
+	if m.Undeliverable != nil && !codec.IsRedelivery(m.Undeliverable) {
+		s.logUndeliverable(q, m.Offset, m.Undeliverable)
+	}
+	return m.Undeliverable == nil
+}
+
+func (s *Source) logUndeliverable(q *cluster.Queue, offset int64, err error) {
+	s.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients",
+		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", offset, "err", err)
+}
+
 // mayHold reports whether a RocketMQ topic may contain messages that match one of the filters.
 func (s *Source) mayHold(topic string, filters []string) bool {
 	if topic == s.opts.DefaultTopic {

@@ -239,8 +239,8 @@ func (r *reading) takeIfWanted(m *logical.Message, logicalOffset int64, exact bo
 	if !exact {
 		r.duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
 	}
-	if m.Undeliverable {
-		return nil // The tailer counts and logs undeliverable messages.
+	if !r.source.checkDeliverable(r.q.Queue, m) {
+		return nil
 	}
 	if !m.FromNode {
 		r.q.NoteOtherWriters()

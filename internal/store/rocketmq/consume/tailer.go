@@ -348,9 +348,7 @@ func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.
 	f.duplicates.Observe(&st, m.QueueOffset, m.StoreTimestamp)
 	if err != nil {
 		f.source.stats.Unreadable.Add(1)
-		f.source.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients",
-			"topic", f.q.Name.Topic, "broker", f.q.Name.Broker,
-			"queue", f.q.Name.ID, "offset", m.QueueOffset, "err", err)
+		f.source.logUndeliverable(f.q.Queue, m.QueueOffset, err)
 		return rec, false, nil
 	}
 	if !st.FromNode {
