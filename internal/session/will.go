@@ -25,6 +25,28 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	return c.m.checkName(name)
 }
 
+// checkWillSize refuses a will that the store could not publish, while the client can still learn
+// of that. It follows authentication, because the user name is a part of the message.
+func (c *Client) checkWillSize(p *mqtt.Connect) *mqtt.Error {
+	checker, ok := c.m.opts.Store.(store.WillChecker)
+	if !ok || !p.HasWill {
+		return nil
+	}
+
+	w := &p.Will
+	m := &store.Message{
+		Topic: c.m.realTopic(string(w.Topic)), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Forward: w.Forward,
+		Origin: c.origin, Publisher: store.NewPublisher(c.id, c.principal),
+	}
+	if w.HasMessageExpiry {
+		m.Expires = c.m.now() + 1000*int64(w.MessageExpiry)
+	}
+	if err := checker.CheckWill(m); err != nil {
+		return c.connackFault(err)
+	}
+	return nil
+}
+
 // refusedWill returns the error for a CONNECT with a will that the node does not support. Refusing
 // the connection is safer than silently ignoring the will.
 func refusedWill(p *mqtt.Connect, about []any) *mqtt.Error {

@@ -206,6 +206,12 @@ type Intent struct {
 	Since int64    // earliest possible time of storage, in Unix milliseconds
 }
 
+// WillChecker is implemented by the stores that can hold a will which they cannot publish.
+type WillChecker interface {
+	// CheckWill returns ErrTooLarge if Append would refuse m for its size. It does not block.
+	CheckWill(m *Message) error
+}
+
 // Intents is implemented by the stores that use intents.
 type Intents interface {
 	// HasOpenIntent reports whether a client of this node has an intent without a result, whose

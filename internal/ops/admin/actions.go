@@ -193,6 +193,9 @@ func isDelayed(name string) bool { return strings.HasPrefix(name, "$delayed/") }
 // checkProperties rejects text that MQTT cannot carry [MQTT-1.5.4-2]. Subscribers would otherwise
 // get a malformed packet.
 func (m *Message) checkProperties() error {
+	if strings.ContainsAny(m.ResponseTopic, "+#") { // [MQTT-3.3.2-14]
+		return &Error{Kind: Invalid, Title: "invalid property", Hint: "use a response topic without wildcards"}
+	}
 	texts := []string{m.ContentType, m.ResponseTopic}
 	for name, value := range m.UserProperties {
 		texts = append(texts, name, value)

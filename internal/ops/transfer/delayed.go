@@ -47,7 +47,7 @@ func (e *exporter) writeOneDelayed(d *store.Delayed) error {
 		return nil
 	}
 	m := &d.Message
-	c, err := exportfile.NewContent(m.Topic, m.Payload, m.Forward, e.clock.toFile(m.Expires))
+	c, err := e.contentOf(&store.Record{Topic: m.Topic, Payload: m.Payload, Forward: m.Forward, Expires: m.Expires})
 	if err != nil {
 		return err
 	}

@@ -115,8 +115,14 @@ func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
 	return e.w.WritePending(p, key, func() (exportfile.Content, error) { return e.contentOf(rec) })
 }
 
+// contentOf omits and reports malformed properties, so that one message cannot fail every export.
+// The API of version 0.6 accepted a response topic with a wildcard.
 func (e *exporter) contentOf(rec *store.Record) (exportfile.Content, error) {
 	c, err := exportfile.NewContent(rec.Topic, rec.Payload, rec.Forward, e.clock.toFile(rec.Expires))
+	if err != nil {
+		c = exportfile.Content{Topic: rec.Topic, Payload: rec.Payload, Expires: e.clock.toFile(rec.Expires)}
+		err = e.w.LeaveOut(aPropertyList, rec.Topic, "it is malformed, so the message has no MQTT 5 properties")
+	}
 	c.SetPublisher(rec.Publisher.Client, rec.Publisher.User)
 	return c, err
 }

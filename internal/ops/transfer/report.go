@@ -50,6 +50,7 @@ const (
 	aSubscription = "subscription"
 	aPending      = "pending message"
 	aRetained     = "retained message"
+	aPropertyList = "property list"
 	aUser         = "user"
 	aWill         = "will message"
 )

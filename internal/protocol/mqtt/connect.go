@@ -166,6 +166,10 @@ func (w *Will) properties(r *reader) {
 			w.Delay = r.num
 		case propMessageExpiry:
 			w.HasMessageExpiry, w.MessageExpiry = true, r.num
+		case propUser:
+			if r.charge(userSize) { // as in a PUBLISH, because the will's readers decode it
+				fw.add(r)
+			}
 		default:
 			fw.add(r)
 		}

@@ -1,6 +1,9 @@
 package mqtt
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Properties are the message properties that a server forwards unaltered. Publish.Forward and
 // Will.Forward hold them in wire format.
@@ -18,12 +21,20 @@ type Properties struct {
 // Publish.Decode or Append.
 func (p *Properties) Decode(forward []byte) error {
 	*p = Properties{User: reuse(p.User)}
-	r := newReader(forward)
+	// The packet's budget has already limited the properties. It depended on the size of the
+	// payload too, so a budget for forward alone would reject messages that were accepted.
+	r := reader{b: forward, budget: math.MaxInt}
 	r.beginBlock(forward, nil, inForward)
 	for r.nextProperty() {
 		p.set(&r)
 	}
 	return r.end()
+}
+
+// ExceedsBudget reports whether p, decoded from forward, has too many user properties for a packet
+// that contains nothing else. See allowance.
+func (p *Properties) ExceedsBudget(forward []byte) bool {
+	return len(p.User)*userSize > newReader(forward).budget
 }
 
 // set stores the property that r has just read.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
@@ -37,13 +38,18 @@ func (s *Store) appendTo(seq *sessions.Sequence, m *store.Message, done store.Co
 		}
 		r = admitted
 	}
+
+	limit := s.opts.MaxMessageBytes
+	if store.IsReservedTopic(m.Topic) { // a carrier's payload includes a topic and properties
+		limit += codec.MaxProperties
+	}
 	switch {
 	case m.Will && m.Client != "":
 		s.AppendWill(seq, m, r, done, token)
-	case len(m.Payload) > s.opts.MaxMessageBytes:
+	case len(m.Payload) > limit:
 		produce.ForgetRecord(r)
 		g.Refuse(m, done, token, fmt.Errorf("publish to %.200q: payload of %d bytes, the limit is %d: %w",
-			m.Topic, len(m.Payload), s.opts.MaxMessageBytes, store.ErrTooLarge))
+			m.Topic, len(m.Payload), limit, store.ErrTooLarge))
 	case m.Client != "":
 		s.AppendQoS2(m, r, done, token)
 		s.noteAppended(m)
@@ -51,6 +57,14 @@ func (s *Store) appendTo(seq *sessions.Sequence, m *store.Message, done store.Co
 		g.Append(m, r, done, token)
 		s.noteAppended(m)
 	}
+}
+
+// CheckWill implements store.WillChecker. A will is small, but its properties can grow sixfold when
+// they are encoded. The producer's encoder is not used, because it would also assign LMQs.
+func (s *Store) CheckWill(m *store.Message) error {
+	e := codec.Encoder{TagRules: s.opts.TagRules, Apsara: s.opts.Apsara}
+	_, err := e.Encode(m, s.node, []byte(codec.WillKey("", 0)))
+	return err
 }
 
 // ObserveUnconsumed makes Append call observe for each message that will not reach the sink,

@@ -3,7 +3,6 @@ package codec
 import (
 	"bytes"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -153,8 +152,12 @@ func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, er
 		return Encoded{}, tooLarge(m, n)
 	}
 	if err := e.mqttProps.Decode(m.Forward); err != nil {
-		return Encoded{}, badForward(m, err)
+		return Encoded{}, fmt.Errorf("publish to %.200q: MQTT 5 properties: %w", m.Topic, err)
 	}
+	if e.mqttProps.ExceedsBudget(m.Forward) { // a node of version 0.6 could not decode them
+		return Encoded{}, fmt.Errorf("publish to %.200q: too many user properties: %w", m.Topic, store.ErrTooLarge)
+	}
+
 	e.reset()
 	e.putTagAndKeys(m)
 	e.putFixed(m)
@@ -288,15 +291,6 @@ func (e *Encoder) putBase64(name string, value []byte) {
 func tooLarge(m *store.Message, size int) error {
 	return fmt.Errorf("publish to %.200q: the topic and MQTT 5 properties take %d bytes in RocketMQ, but the limit is %d: %w",
 		m.Topic, size, MaxProperties, store.ErrTooLarge)
-}
-
-// badForward wraps an error from mqtt.Properties.Decode.
-func badForward(m *store.Message, err error) error {
-	// The message has more than 1,000 tiny properties.
-	if bad := (*mqtt.Error)(nil); errors.As(err, &bad) && bad.Code == mqtt.QuotaExceeded {
-		return fmt.Errorf("publish to %.200q: MQTT 5 properties: %w: %w", m.Topic, err, store.ErrTooLarge)
-	}
-	return fmt.Errorf("publish to %.200q: MQTT 5 properties: %w", m.Topic, err)
 }
 
 // ResentAfter bounds the search for the original of a resent message. If the original was stored,

@@ -88,8 +88,7 @@ func FuzzRecords(f *testing.F) {
 			t.Fatalf("%+v", got.Record)
 		}
 		var p mqtt.Properties
-		var why *mqtt.Error
-		if err := p.Decode(got.Record.Forward); err != nil && (!errors.As(err, &why) || why.Code != mqtt.QuotaExceeded) {
+		if err := p.Decode(got.Record.Forward); err != nil {
 			t.Fatalf("properties %q: %v", got.Record.Forward, err)
 		}
 	})
