@@ -51,9 +51,11 @@ func (c *SteadyClock) System() ClockReading {
 func (c *SteadyClock) SystemTime() time.Time { return c.System().Time }
 
 // Now returns the store time. It detects a step itself, because a timer would notice too late.
-func (c *SteadyClock) Now() time.Time {
-	anchor, system := *c.anchor.Load(), c.System()
-	if system.HasStepped(anchor) {
+func (c *SteadyClock) Now() time.Time { return c.TimeAt(c.System()) }
+
+// TimeAt returns the store time at a reading of the system clock.
+func (c *SteadyClock) TimeAt(system ClockReading) time.Time {
+	if anchor := c.anchor.Load(); system.HasStepped(*anchor) {
 		return anchor.Extrapolate(system.At)
 	}
 	return system.Time

@@ -26,10 +26,16 @@ type clockJudge struct {
 	ahead     time.Duration
 }
 
-func agree(a, b time.Time) bool { return a.Sub(b).Abs() <= cluster.MaxClockSkew }
+// returnMargin keeps a clock that drifts across the limit from making its node leave many times.
+const returnMargin = 5 * time.Second
+
+// agreesWithAny reports whether t differs from one of the others by at most the tolerance.
+func agreesWithAny(t time.Time, tolerance time.Duration, others ...time.Time) bool {
+	return slices.ContainsFunc(others, func(other time.Time) bool { return t.Sub(other).Abs() <= tolerance })
+}
 
 // step compares the system clock with the others. It returns the time that the node should use, or
-// the zero time if the node should keep inUse.
+// the zero time if that cannot be decided yet.
 func (j *clockJudge) step(system, inUse time.Time, others sessionlog.Clocks, now time.Time) time.Time {
 	if !others.Current {
 		j.currentSince = time.Time{}
@@ -38,37 +44,39 @@ func (j *clockJudge) step(system, inUse time.Time, others sessionlog.Clocks, now
 	}
 	hasAllVotes := others.Current && now.Sub(j.currentSince) >= j.votingTime
 
-	isConfirmed := func(t time.Time) bool {
-		return slices.ContainsFunc(others.Brokers, func(broker time.Time) bool { return agree(t, broker) })
+	wasWrong, tolerance := j.witnesses != nil, cluster.MaxClockSkew
+	if wasWrong {
+		tolerance -= returnMargin
 	}
 	var witnesses []uint64
 	supporters := 1
 	for process, t := range others.Nodes {
-		if isConfirmed(t) {
+		if agreesWithAny(t, cluster.MaxClockSkew, others.Brokers...) {
 			witnesses = append(witnesses, process)
 		}
-		if agree(t, system) {
+		if agreesWithAny(system, tolerance, t) {
 			supporters++
 		}
 	}
-	isWrong := !isConfirmed(system) && len(witnesses) >= supporters
+	isConfirmed := agreesWithAny(system, tolerance, others.Brokers...)
+	isWrong := !isConfirmed && len(witnesses) >= supporters
 
 	// A node that has left writes no heartbeats, so its readings are never current. They can only
 	// keep it out or let it return, which is safe because it still has the brokers' time.
 	if !isWrong {
 		j.witnesses = nil
-	} else if hasAllVotes || j.witnesses != nil {
+	} else if hasAllVotes || wasWrong {
 		j.witnesses, j.ahead = witnesses, system.Sub(others.Nodes[witnesses[0]])
 	}
 
 	switch {
-	case others.Current && isConfirmed(system):
+	case others.Current && isConfirmed:
 		return system
 	case !hasAllVotes:
 		return time.Time{}
 	// Without a supporter, even the last node has no reason to give up a time that brokers confirm.
-	case isConfirmed(inUse) && (isWrong || supporters == 1):
-		return time.Time{}
+	case (isWrong || supporters == 1) && agreesWithAny(inUse, cluster.MaxClockSkew, others.Brokers...):
+		return inUse
 	case isWrong:
 		return others.Nodes[witnesses[0]]
 	}

@@ -96,7 +96,7 @@ func (l *sessionLog) checkClock() {
 
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if t := i.clock.step(system.Time, steady.Now(), others, system.At); !t.IsZero() {
+	if t := i.clock.step(system.Time, steady.TimeAt(system), others, system.At); !t.IsZero() {
 		steady.Set(store.ClockReading{Time: t, At: system.At})
 	}
 }
