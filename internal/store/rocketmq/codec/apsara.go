@@ -32,10 +32,9 @@ func (f *fields) fieldOfApsara(name []byte) *[]byte {
 func (d *Decoder) readApsaraTopic(f *fields, first []byte) (name []byte, shownAs *string) {
 	hasReal := validTopic(f.realTopic)
 	if f.secondTopic == nil {
-		// Like mqttTopic, it selects the recipients if it belongs to this RocketMQ topic. An
-		// invalid value is returned too, so that the message is rejected.
+		// Like mqttTopic, it selects the recipients if it belongs to this RocketMQ topic.
 		name = first
-		if f.realTopic != nil && (!hasReal || FirstLevel(string(f.realTopic)) == string(first)) {
+		if hasReal && FirstLevel(string(f.realTopic)) == string(first) {
 			name = f.realTopic
 		}
 	} else {

@@ -23,8 +23,6 @@ func TestApsaraPropertiesAreRead(t *testing.T) {
 		"mqttSecondTopic=/7 mqttTopic=t/8 mqttRealTopic=t/9": "t/8 1",
 		"mqttSecondTopic=/7 originMqttTopic=t/8":             "t/8 1",
 		"qosLevel=0 qoslevel=2":                              "t 0",
-		"mqttRealTopic=t/#":                                  "",
-		"mqttSecondTopic=/7 mqttTopic=t/#":                   "",
 		"mqttSecondTopic=/p2p/a#b":                           "",
 	} {
 		m := storedMessage([]byte("x"), "")

@@ -254,12 +254,12 @@ func (f *fields) origin() uint64 {
 }
 
 // readTopic returns the MQTT topic on which to deliver the message. This is the topic that an
-// application specified, or else the topic that the message was published to. If the message names
-// neither, readTopic falls back to ApsaraMQ's properties, and then to the name of the RocketMQ
-// topic. An invalid name is never replaced, because the message would reach the wrong subscribers.
+// application specified, or else the topic that the message was published to. If the result is not
+// a valid MQTT topic name, which only an application can cause, readTopic falls back to ApsaraMQ's
+// properties, and then to the name of the RocketMQ topic.
 func (d *Decoder) readTopic(f *fields, m *message.Message) (_ string, shownAs *string, _ error) {
 	name := d.namedTopic(f)
-	if name == nil && f.topic64 == nil {
+	if !validTopic(name) {
 		name, shownAs = d.readApsaraTopic(f, bytes.TrimPrefix(m.Topic, []byte(d.TopicPrefix)))
 	}
 	if !validTopic(name) {
@@ -281,7 +281,7 @@ func topicError(m *message.Message, name []byte, cause error) error {
 
 // namedTopic returns the MQTT topic given by the message's properties. As in the Java proxy
 // (PushAction), mqttRealTopic takes precedence over originMqttTopic, which takes precedence over
-// the LMQ names. The result is nil if there is no such property, or if its base64 is invalid.
+// the LMQ names.
 func (d *Decoder) namedTopic(f *fields) []byte {
 	if f.appTopic != nil {
 		return f.appTopic
@@ -291,13 +291,15 @@ func (d *Decoder) namedTopic(f *fields) []byte {
 		return name
 	}
 	if bytes.Contains(f.ext, []byte(extRealTopic)) {
-		if name, ok := jsonMember(d.copyValue(f.ext), extRealTopic); ok && len(name) > 0 {
+		if name, ok := jsonMember(d.copyValue(f.ext), extRealTopic); ok {
 			return name
 		}
 	}
 	if f.topic == nil {
 		name, spelling := topicFromLMQs(f.dispatch, d.copyValue)
-		f.spelling = spelling
+		if validTopic(name) {
+			f.spelling = spelling
+		}
 		return name
 	}
 	return f.topic

@@ -30,7 +30,12 @@ func TestTopicOfForeignMessages(t *testing.T) {
 		"originMqttTopic\x01t1/a\x02extData\x01{\"mqttRealTopic\":\"x\"} y\x02":       "t1/a",
 		"originMqttTopic\x01t1/a\x02extData\x01[\"mqttRealTopic\"]\x02":               "t1/a",
 		"originMqttTopic\x01t1/a\x02originMqttTopicBase64\x01AWI=\x02":                "\x01b",
-		"originMqttTopic\x01t1/a\x02extData\x01{\"mqttRealTopic\":\"\"}\x02":          "t1/a",
+		"originMqttTopicBase64\x01no base64\x02":                                      "t1",
+		"originMqttTopic\x01t1/+\x02":                                                 "t1",
+		"originMqttTopic\x01t1/#\x02":                                                 "t1",
+		"originMqttTopic\x01\xFF\x02":                                                 "t1",
+		"originMqttTopic\x01a\x00\x02":                                                "t1",
+		"mqttTopic\x01#\x02originMqttTopic\x01t1/a\x02":                               "t1",
 		"extData\x01{\"mqttRealTopic\":\"\\uD83D\\uDE80\\u00e9\\b\\f\\n\\r\\t\"}\x02": "\U0001F680\u00e9\b\f\n\r\t",
 
 		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02":                       "t1/r1",
@@ -60,26 +65,13 @@ func TestTopicOfForeignMessages(t *testing.T) {
 	}
 }
 
-func TestRejectedTopicIsNotReplaced(t *testing.T) {
+func TestDeepTopicIsNotReplaced(t *testing.T) {
 	deep := "t1" + strings.Repeat("/x", topic.MaxLevels)
-	for props, want := range map[string]error{
-		"originMqttTopicBase64\x01no base64":        errNoTopic,
-		"originMqttTopicBase64\x01=":                errNoTopic,
-		"originMqttTopic\x01t1/+":                   errNoTopic,
-		"originMqttTopic\x01t1/#":                   errNoTopic,
-		"originMqttTopic\x01\xFF":                   errNoTopic,
-		"originMqttTopic\x01a\x00":                  errNoTopic,
-		"mqttTopic\x01#\x02originMqttTopic\x01t1/a": errNoTopic,
-		"extData\x01{\"mqttRealTopic\":\"t1/#\"}":   errNoTopic,
-		"INNER_MULTI_DISPATCH\x01%LMQ%t1%\xFF%":     errNoTopic,
-
-		"mqttTopic\x01" + deep:           topic.ErrTooDeep,
-		"originMqttTopic\x01" + deep:     topic.ErrTooDeep,
-		"mqttRealTopic\x01" + deep:       topic.ErrTooDeep,
-		"mqttSecondTopic\x01" + deep[2:]: topic.ErrTooDeep,
+	for name, value := range map[string]string{
+		"mqttTopic": deep, "originMqttTopic": deep, "mqttRealTopic": deep, "mqttSecondTopic": deep[2:],
 	} {
-		if got, err := NewDecoder().Decode(storedMessage([]byte("x"), props+"\x02")); !errors.Is(err, want) {
-			t.Errorf("%q: got %q and %v, want %v", props, got.Record.Topic, err, want)
+		if got, err := NewDecoder().Decode(storedMessage([]byte("x"), name+"\x01"+value+"\x02")); !errors.Is(err, topic.ErrTooDeep) {
+			t.Errorf("%s: got %q and %v", name, got.Record.Topic, err)
 		}
 	}
 
