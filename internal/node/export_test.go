@@ -4,7 +4,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
 
@@ -19,7 +18,6 @@ var (
 )
 
 func (n *Node) Admin() *admin.Admin        { return n.console.admin }
-func (n *Node) Store() store.Store         { return n.store }
 func (n *Node) Server() *server.Server     { return n.server }
 func (n *Node) Sessions() *session.Manager { return n.sessions }
 

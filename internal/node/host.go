@@ -30,4 +30,4 @@ type Host struct {
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Store lets a test see what the API hides, such as the sessions that only hold a will.
-func (n *Node) Store() (store.Store, store.Directory) { return n.store, n.store }
+func (n *Node) Store() store.Store { return n.store }

@@ -62,7 +62,7 @@ func (w *world) auditExpiry() {
 // findLeftovers names the clients and the hidden sessions that still have a session or a will. It
 // does not ask the store what has expired, because that is the subject of the check.
 func (p *process) findLeftovers() (left []string) {
-	sessions, directory := p.running.Load().Store()
+	sessions := p.running.Load().Store()
 	for _, c := range p.clients() {
 		session, err := sessions.Load(c.name)
 		p.w.must("load a session", err)
@@ -73,7 +73,7 @@ func (p *process) findLeftovers() (left []string) {
 		}
 	}
 
-	hidden, _, err := directory.Clients(&store.ClientQuery{Prefix: store.EventPrefix, Limit: 10})
+	hidden, _, err := sessions.(store.Directory).Clients(&store.ClientQuery{Prefix: store.EventPrefix, Limit: 10})
 	p.w.must("list the hidden sessions", err)
 	for _, c := range hidden {
 		left = append(left, c.Client)
