@@ -48,16 +48,16 @@ func (m *Manager) setImpaired(cause store.Impairment) {
 	}
 	m.mu.Unlock()
 	for _, c := range clients {
-		c.end(mqtt.ServerShuttingDown, impairedReason(cause))
+		c.end(mqtt.ServerShuttingDown, impairedFault(cause).Reason)
 	}
 }
 
-// impairedReason returns the reason string for the clients of an impaired node.
-func impairedReason(cause store.Impairment) string {
+// impairedFault returns the error with which an impaired node refuses a client.
+func impairedFault(cause store.Impairment) *mqtt.Error {
 	if cause == store.WrongClock {
-		return wrongClock
+		return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: wrongClock}
 	}
-	return nodeImpaired
+	return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: nodeImpaired}
 }
 
 // beginShutdown makes the Manager refuse new clients, and returns the existing ones.

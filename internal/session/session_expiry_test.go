@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -60,5 +61,27 @@ func TestStuckRemovalBlocksNoOther(t *testing.T) {
 
 		close(recovered)
 		testutil.Eventually(t, "all are removed", func() bool { return b.m.ExpiredSessions() == 3 })
+	})
+}
+
+// A node that lags takes a session for expired, although its client has visited another node since.
+func TestLaggingSweepKeepsARenewedSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newCluster(t, 2)
+		current, lagging := all.nodes[0], all.nodes[1]
+		cl, _ := current.connect(mqtt.V5, "c", keep)
+		cl.gone()
+
+		lagging.setPaused(true)
+		cl, _ = current.connect(mqtt.V5, "c", keep)
+		cl.gone()
+		go lagging.m.removeIfExpired("c", math.MaxInt64)
+		testutil.Settle(t)
+		lagging.setPaused(false)
+		time.Sleep(time.Second)
+
+		if s, err := current.Load("c"); s == nil {
+			t.Errorf("the session is gone (%v)", err)
+		}
 	})
 }

@@ -62,7 +62,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case closing:
 			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
 		case impaired != store.NotImpaired:
-			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: impairedReason(impaired)}
+			return impairedFault(impaired)
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:

@@ -22,7 +22,7 @@ const (
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
-	{standaloneSteps, "rocketmq,half-failures,compaction,any-node,wrong-clocks," + clusterFaults, "a node on RocketMQ has no log of its own"},
+	{standaloneSteps, "rocketmq,half-failures,compaction,any-node,wrong-clocks," + clusterFaults, "such a node has no log of its own"},
 	{clusterSteps, "disk,retention,damage", "these features need the embedded log"},
 	{clusterSteps, "clock", "a cluster has the feature wrong-clocks instead"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},

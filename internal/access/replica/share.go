@@ -61,7 +61,7 @@ func (l *List[K, E]) Merge(broker string, note []byte, storedAt int64) (whole bo
 			continue
 		}
 
-		// A starting node reads the notes before it knows whether its clock is right. As long as there
+		// A starting node reads the notes before it knows whether its clock is right. While there
 		// is plenty of room, it therefore leaves the entries that seem obsolete to Sweep.
 		order := l.order(e)
 		if order < 0 || (isNew && l.Len() >= l.schema.MaxMerged/4 && l.isObsolete(e)) {

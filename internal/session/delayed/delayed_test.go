@@ -189,6 +189,7 @@ func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
 		p.Dup = true
 		n.Connect("pub").PublishPacket(p)
 		n.advance(1001 * time.Second)
+		time.Sleep(time.Minute) // until the partition is read from its beginning again
 		n.awaitPending(0)
 		n.expectNothing(sub, "t/a")
 	})

@@ -186,9 +186,10 @@ func TestLateProxyImpairsNoNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 2, "MQTT_DEFAULT")
 		early, late := f.StartProxy(t), f.StartProxy(t)
-		openBehind(t, early)
+		serving := store.Events{Impaired: func(store.Impairment) {}}
+		openBehind(t, early).Start(serving)
 		s := openBehind(t, late)
-		s.Start(store.Events{Impaired: func(bool) {}})
+		s.Start(serving)
 		absent := func(r *remotingtest.Request) bool {
 			return (r.Fields["bname"] == "broker-b" || r.Fields["n"] == "broker-b") && testkit.BrokersAbsent(r)
 		}

@@ -40,7 +40,7 @@ func (c *Core) Clocks(after time.Time) (all Clocks) {
 			all, newest = one, readAt
 		case one.Current == all.Current:
 			all.Brokers = append(all.Brokers, one.Brokers...)
-			if readAt.After(newest) { // a node can have another ID in each queue, so only one counts
+			if readAt.After(newest) { // only one queue counts, because IDs differ between them
 				all.Nodes, newest = one.Nodes, readAt
 			}
 		}

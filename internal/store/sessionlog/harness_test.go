@@ -43,7 +43,7 @@ type node struct {
 	delayed     []pendingAppend // the delayed appends
 	paused      bool            // settle and tick skip this node, so it reads nothing
 	oversized   []pendingAppend // refused appends, which the next read reports
-	unavailable error
+	unavailable [worldQueues]error
 	taken       []string
 	shared      int // number of calls to Options.Shared
 	closed      bool
@@ -152,7 +152,7 @@ func (n *node) Append(q int, record []byte) {
 }
 
 // Unavailable implements Log.
-func (n *node) Unavailable(int) error { return n.unavailable }
+func (n *node) Unavailable(q int) error { return n.unavailable[q] }
 
 func (w *world) append(q int, record []byte) {
 	w.log[q] = append(w.log[q], Entry{Offset: int64(len(w.log[q])), Time: w.now.UnixMilli(), Data: record})

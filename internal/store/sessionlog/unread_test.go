@@ -14,7 +14,7 @@ func TestUnreadLogIsLagUnlessItsBrokerIsDown(t *testing.T) {
 	}
 
 	for _, outage := range []error{nil, errors.New("connection refused")} {
-		n.unavailable = outage
+		n.unavailable = [...]error{outage, outage, outage}
 		_, share := n.c.Share("$share/g/t", 0)
 		for i, err := range []error{share, n.c.checkReady("c"), n.c.CheckComplete(), n.c.EachDelayed(store.DelayedQuery{}, nil)} {
 			if !errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrBehind) != (outage == nil) {

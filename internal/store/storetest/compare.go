@@ -93,12 +93,11 @@ func compareDueWills(s Store, m *Model, now time.Time) error {
 	return nil
 }
 
-// willsOf returns a sorted list of the clients whose wills are due. Wills that still belong to a
-// session are not paginated, so the page size of seven is chosen to exceed the number of stored
-// sessions.
+// willsOf returns the sorted clients whose wills are due. Its pages are small, so that both the
+// wills in sessions and the others need several.
 func willsOf(s store.Store, now time.Time) (clients []string, err error) {
 	for from := ""; ; {
-		list, next, err := s.PendingWills(now, from, 7)
+		list, next, err := s.PendingWills(now, from, 1)
 		if err != nil {
 			return nil, err
 		}

@@ -107,7 +107,8 @@ func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool
 		horizon := max(now-t.reserved.Milliseconds(), t.oldestAt)
 		left := float64(now - horizon)
 		r.renewal.mu.Lock()
-		wasSetBack := horizon <= now && t.cutoff.Before > now // a fast clock must not postpone renewal
+		// A cutoff in the future comes from a fast clock, and would postpone the next renewal.
+		wasSetBack := horizon <= now && t.cutoff.Before > now
 		if wasSetBack || horizon+int64(r.renewal.fraction*left) > t.cutoff.Before {
 			t.cutoff = view.RefreshCutoff{Before: horizon + int64(left/2), Dropped: t.oldestAt}
 			expiring = true

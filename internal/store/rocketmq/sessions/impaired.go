@@ -56,7 +56,7 @@ func (l *sessionLog) ownStatus() []byte {
 	return s.encode()
 }
 
-// clientEvents returns the callbacks, or nil if the process has no clients that it could disconnect.
+// clientEvents returns the callbacks, or nil if the process does not serve clients.
 func (l *sessionLog) clientEvents() *store.Events {
 	if e := l.events.Load(); e != nil && e.Impaired != nil {
 		return e

@@ -246,3 +246,21 @@ func TestWillClaimedBeforePause(t *testing.T) {
 		}
 	})
 }
+
+// The client's next CONNECT has to wait for a will that another node is publishing.
+func TestWithdrawalLeavesAClaimedWill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		s, rival := storekit.Open(t, f, rocketmq.Options{}), storekit.Open(t, f, rocketmq.Options{})
+		leaveWill(t, rival, 7)
+		a := testkit.NewResults(t)
+		rival.SessionLog().ClaimWill("c", 7, sessionlog.Claim{}, sessionlog.Claim{Since: 1}, a)
+		a.WaitAppended(1)
+
+		s.Append(&store.Message{Client: "c", Will: true, WillID: 7, Withdrawn: true}, a, 1)
+		a.WaitAppended(2)
+		if pending, err := s.EarlierWills("c"); len(pending) != 1 || !pending[0].Busy {
+			t.Errorf("got %+v and %v, want a busy will", pending, err)
+		}
+	})
+}
