@@ -61,9 +61,11 @@ func (n *unevenNode) expectPerishables() {
 func (n *unevenNode) expectToStayOut() {
 	n.t.Helper()
 	problems := n.admin().Overview().Problems
-	if !slices.ContainsFunc(problems, func(p health.Problem) bool {
+	blamesClock := func(p health.Problem) bool {
 		return p.Is(health.NodeImpaired) && strings.Contains(p.Text, "clock is 8h0m0s")
-	}) {
+	}
+	blamesRocketMQ := func(p health.Problem) bool { return p.Is(health.RocketMQUnavailable) }
+	if !slices.ContainsFunc(problems, blamesClock) || slices.ContainsFunc(problems, blamesRocketMQ) {
 		n.t.Errorf("the node reports %v", problems)
 	}
 

@@ -80,7 +80,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		sessionLag, retainedLag := r.SystemLogLags()
 		s.RocketMQ = &metrics.RocketMQ{
 			Store: r.Stats(), Sessions: r.SessionLogStats(), Retained: r.RetainedStats(), Client: n.client.Stats(),
-			Discarded: n.router.Unmatched(), IndexBytes: r.IndexBytes(), Unavailable: r.Accepting() != nil,
+			Discarded: n.router.Unmatched(), IndexBytes: r.IndexBytes(), Unavailable: r.Accepting() != nil && !r.HasWrongClock(),
 			SessionLag: int64(sessionLag.Seconds()), RetainedLag: int64(retainedLag.Seconds()),
 		}
 		if c := n.console.cluster.Load(); c != nil {

@@ -46,6 +46,12 @@ type impairment struct {
 // Impairment returns the problem because of which this node leaves its work to the others, or nil.
 func (k *Keeper) Impairment() *health.Problem { return k.sessionLog.impairment.problem.Load() }
 
+// HasWrongClock reports whether the node is impaired by its clock, and not by RocketMQ.
+func (k *Keeper) HasWrongClock() bool {
+	cause, _ := k.sessionLog.impairment.cause()
+	return cause == store.WrongClock
+}
+
 // ownStatus implements sessionlog.Options.Status.
 func (l *sessionLog) ownStatus() []byte {
 	i := &l.impairment
