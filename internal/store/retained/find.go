@@ -17,7 +17,8 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 	now := v.opts.Now()
 	return retaindb.FindRetained(v.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
 		var e entry
-		if err := e.decode(value); err != nil || v.isExpired(&e, now) {
+		// A view of version 0.6 may have the tombstone of an expired message under this key.
+		if err := e.decode(value); err != nil || e.kind() == keyTombstone || v.isExpired(&e, now) {
 			return false, err
 		}
 		*rec = e.rec.Record

@@ -81,7 +81,13 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		}
 		return nil
 	case same:
-		e.raw, e.before = prev.raw, prev.before // only the record's offset and store time are new
+		e.before = prev.before
+		// A message and the tombstone of its expiry have the same position. The log decides between
+		// them, and Sweep removes the message again if it has really expired.
+		if prev.kind() != e.kind() {
+			return errors.Join(t.put(prev, e), t.putPublisher(prev, e, en.Annotation))
+		}
+		e.raw = prev.raw // only the record's offset and store time are new
 		return errors.Join(t.put(prev, e), t.putPublisher(prev, prev, en.Annotation))
 	}
 	if prev != nil {

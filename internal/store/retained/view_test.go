@@ -390,6 +390,22 @@ func TestExpiry(t *testing.T) {
 	w.want(v, "")
 }
 
+// A message that a fast clock has removed from one view returns whole with its next rewrite.
+func TestRewriteOfASweptMessage(t *testing.T) {
+	w := newWorld(t)
+	v, rec := w.node(Options{KeepFor: time.Minute}), w.rec("a", "x", 1, 9)
+	w.append(rec)
+	w.read(v)
+	w.now += 70_000
+	_, err := v.Sweep("")
+	check(t, err)
+
+	w.now -= 70_000
+	w.want(v, "")
+	w.append(rewritten(rec))
+	w.want(w.read(v), "a=x")
+}
+
 // Options.Late is called only for changes below the position at which a subscription starts.
 func TestLate(t *testing.T) {
 	w := newWorld(t)
