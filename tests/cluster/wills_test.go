@@ -323,13 +323,14 @@ func willsOfAStoppedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // Nodes with and without the meta module run together, as they do while enableMetaModule is being
 // changed. A node without the module does not accept wills from its own clients. It also does not
-// publish wills that other nodes accepted, even if it has since become the owner of the sessions.
-// The nodes that have the module publish them.
+// publish wills that other nodes accepted. It withdraws the wills of the clients that reconnect to
+// it, and the nodes that have the module publish the others.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	off := nodeOptions(cluster, broker.Failover(), "willGrace=0")
 	off.AllowErrors = true // it logs an error when it refuses a will
 	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover(), "willGrace=0")), startNodes(t, 1, off)...)
 	m := newWillScenario(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
+	m.hasGrace = true // the withdrawal has the same effect
 	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {
 		t.Errorf("CONNECT with a will returned %v, want Implementation Specific Error", err)
 	}
