@@ -17,7 +17,7 @@ import (
 )
 
 // runStandalone runs a standalone node until the test ends. It returns once the node is ready.
-func runStandalone(t *testing.T, set ...string) (log *logBuffer) {
+func runStandalone(t *testing.T, set ...string) (log *testutil.LogBuffer) {
 	t.Helper()
 	c, _, err := LoadConfig(config.Options{
 		DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...),
@@ -25,7 +25,7 @@ func runStandalone(t *testing.T, set ...string) (log *logBuffer) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log = &logBuffer{}
+	log = &testutil.LogBuffer{}
 	ctx, stop := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	go func() {

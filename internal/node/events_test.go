@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Client events cannot be written to a topic that RocketMQ or this broker reserves.
@@ -55,7 +56,7 @@ func (s blockingStore) Close() error {
 // does not make the shutdown fail.
 func TestStopWithPendingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := new(logBuffer)
+		log := new(testutil.LogBuffer)
 		cfg := &config.Config{Topics: config.Topics{ClientEvents: "clients"}, Shutdown: config.Shutdown{Timeout: 9 * time.Second}}
 		n := &Node{cfg: cfg, log: slog.New(slog.NewTextHandler(log, nil)), store: blockingStore{closed: make(chan struct{})}}
 		if err := n.openEvents(); err != nil {

@@ -27,7 +27,7 @@ type gateway struct {
 	dir    string
 	disk   *crashfs.FS
 	host   *memnet.Host
-	log    logBuffer
+	log    testutil.LogBuffer
 	reload chan *config.Config
 	exited chan error
 	stop   context.CancelFunc

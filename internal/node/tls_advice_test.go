@@ -12,7 +12,6 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -40,23 +39,6 @@ type mistake struct {
 	follow func(*installation)
 }
 
-type sharedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *sharedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *sharedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // try starts the broker, and reports whether the client is admitted. It waits until the log
 // contains the given texts.
 func (in *installation) try(t *testing.T, texts []string) bool {
@@ -70,7 +52,7 @@ func (in *installation) try(t *testing.T, texts []string) bool {
 	}
 	cfg, _ := mustLoad(t, config.Options{ConfDir: confDir(t, append(files, config.ConnectConf, conf)...), DataDir: t.TempDir()})
 	ctx, cancel := context.WithCancel(t.Context())
-	log, ready, ended := &sharedLog{}, make(chan *Node, 1), make(chan error, 1)
+	log, ready, ended := &testutil.LogBuffer{}, make(chan *Node, 1), make(chan error, 1)
 	go func() {
 		ended <- Run(ctx, cfg, slog.New(slog.NewTextHandler(log, nil)), Control{Ready: func(n *Node) { ready <- n }})
 	}()

@@ -120,8 +120,8 @@ func TestProxyHeaderRefused(t *testing.T) {
 		{"version 2, untrusted sender", nil, headerOf(t, 2, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			log := &logBuffer{}
-			h := start(t, Options{Log: log.logger()}, nil, Listener{Kind: TCP, Balancers: c.balancers})
+			log := &testutil.LogBuffer{}
+			h := start(t, Options{Log: log.Logger()}, nil, Listener{Kind: TCP, Balancers: c.balancers})
 			nc := h.dial()
 			if c.sent == nil {
 				_ = nc.Close()
@@ -142,7 +142,7 @@ func TestProxyHeaderRefused(t *testing.T) {
 			if h.Stats().Handshakes == 0 && c.log != "" {
 				for _, err := range h.next().failures() {
 					if rejection := (*mqtt.Error)(nil); errors.As(err, &rejection) {
-						log.logger().Warn("refused", rejection.LogFields...)
+						log.Logger().Warn("refused", rejection.LogFields...)
 					}
 				}
 			}
@@ -168,11 +168,11 @@ func TestProxyCertificateRequired(t *testing.T) {
 	for name, sent := range map[string][]byte{
 		"verified": header(7, 0), "invalid": header(7, 1), "none": header(1, 0), "no TLS": headerOf(t, 2, "192.0.2.7:1"), "direct": nil,
 	} {
-		log, l := &logBuffer{}, Listener{Kind: TCP, ProxyCertificates: true, RequireProxyCertificate: true}
+		log, l := &testutil.LogBuffer{}, Listener{Kind: TCP, ProxyCertificates: true, RequireProxyCertificate: true}
 		if sent != nil {
 			l.Balancers = thisMachine
 		}
-		nc := start(t, Options{Log: log.logger()}, nil, l).dial()
+		nc := start(t, Options{Log: log.Logger()}, nil, l).dial()
 		send(t, nc, slices.Concat(sent, connect))
 		if name == "verified" {
 			expect(t, nc, connack)

@@ -1,41 +1,18 @@
 package server
 
 import (
-	"bytes"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
-
-// logBuffer collects log output for a test. It is safe for concurrent use.
-type logBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
-}
-
-func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
 // plainAlertConn sends an unencrypted TLS alert after the ClientHello, as OpenSSL does in TLS 1.3
 // when it rejects the server's certificate.
@@ -114,8 +91,8 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 		{"port probe, WSS", WSS, func(net.Conn) {}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			log := &logBuffer{}
-			h := start(t, Options{Log: log.logger()}, nil,
+			log := &testutil.LogBuffer{}
+			h := start(t, Options{Log: log.Logger()}, nil,
 				Listener{Kind: c.kind, TLS: ours.files(TLSFiles{ClientAuth: "require", CA: ours.file})})
 			nc, err := net.Dial("tcp", h.addr[c.kind])
 			if err != nil {
@@ -154,8 +131,8 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 // When the server disconnects a client on its own initiative, it passes the reason to the session,
 // which knows the client's identity.
 func TestDisconnectReasonIsReported(t *testing.T) {
-	log := &logBuffer{}
-	h := start(t, Options{Log: log.logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, MaxRefusing: 1}, nil)
+	log := &testutil.LogBuffer{}
+	h := start(t, Options{Log: log.Logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, MaxRefusing: 1}, nil)
 	c, r := h.connect()
 	h.dial()
 	testutil.Eventually(t, "a log line", func() bool { return strings.Contains(log.String(), `reason="too many connections"`) })

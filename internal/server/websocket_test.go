@@ -114,8 +114,8 @@ func TestWebSocketHandshake(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.server.Kind = WS
-			log := &logBuffer{}
-			h := start(t, Options{Log: log.logger()}, nil, c.server)
+			log := &testutil.LogBuffer{}
+			h := start(t, Options{Log: log.Logger()}, nil, c.server)
 			o := &websocket.DialOptions{Subprotocols: c.offered, HTTPHeader: http.Header{}}
 			if c.origin == "same" {
 				c.origin = "http://" + h.addr[WS]

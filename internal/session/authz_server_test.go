@@ -105,7 +105,7 @@ func TestAuthorizerControlsDeliveries(t *testing.T) {
 func TestAuthorizerControlsPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &fakeAuthorizer{denied: []string{"no"}, until: time.Hour}
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, meta, authorizedBy(j), ruled(rulesOf(t, "user me", "topic write ok", "topic write no")), logTo(log))
 		watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 		watch.subscribe("#", 1)
@@ -115,10 +115,10 @@ func TestAuthorizerControlsPublish(t *testing.T) {
 		me.send("ok", "2", 1)
 		me.publish("other", "", 1, 1) // the rules deny it, so the server is not asked
 		me.wantAck(mqtt.PUBACK, 1, mqtt.NotAuthorized)
-		log.take()
+		log.Take()
 		me.publish("no", "", 1, 1)
 		me.wantAck(mqtt.PUBACK, 1, mqtt.NotAuthorized)
-		log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
+		wantLine(t, log, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
 			"topic=no", "rule=http://authz/acl")
 		if asked := strings.Join(j.takeRequests(), ", "); asked != "me me 1 ok, me me 1 no" {
 			t.Errorf("unexpected requests: %s", asked)
@@ -129,10 +129,10 @@ func TestAuthorizerControlsPublish(t *testing.T) {
 		me.publish("ok", "", 1, 2, func(p *mqtt.Publish) { p.Retain = false })
 		me.wantAck(mqtt.PUBACK, 2, mqtt.Success) // the cached decision still applies
 		watch.wantTopics("ok")
-		log.take()
+		log.Take()
 		me.publish("no", "", 1, 3)
 		me.wantAck(mqtt.PUBACK, 3, mqtt.ImplementationSpecific)
-		log.wantLine(t, `msg="publish refused" reason="the authorization server is unavailable" client=me`, "topic=no", `err="no answer"`)
+		wantLine(t, log, `msg="publish refused" reason="the authorization server is unavailable" client=me`, "topic=no", `err="no answer"`)
 		me.publish("no", "", 0, 0)
 		me.publish("no", "", 2, 4)
 		me.wantAck(mqtt.PUBREC, 4, mqtt.ImplementationSpecific)
@@ -223,7 +223,7 @@ func TestAuthorizerControlsSubscribe(t *testing.T) {
 func TestPeriodicReauthorization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &fakeAuthorizer{}
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, meta, authorizedBy(j), logTo(log), runningClock,
 			func(b *broker) { b.reauthorizeInterval = 20 * time.Millisecond })
 		me, _ := b.connect(mqtt.V5, "me", as("me"), withWill(0, func(w *mqtt.Will) { w.Topic = []byte("a/will") }))
@@ -233,7 +233,7 @@ func TestPeriodicReauthorization(t *testing.T) {
 		allowed := func() bool { return len(me.c.authz.perms.Load().DeniedFilters()) == 0 }
 		j.set(func() { j.denied = []string{"a"} })
 		testutil.Eventually(t, "the permission is revoked", func() bool { return !allowed() && me.c.authz.remote.willDenied.Load() })
-		log.wantLine(t, `msg="subscription refused"`, "filter=a/#", "rule=http://authz/acl")
+		wantLine(t, log, `msg="subscription refused"`, "filter=a/#", "rule=http://authz/acl")
 		pub.send("a/1", "m", 1)
 		j.set(func() { j.denied = nil })
 		testutil.Eventually(t, "the permission is restored", func() bool { return allowed() && !me.c.authz.remote.willDenied.Load() })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // scramUsers configures users with the password s3cret. The user "old" has no SCRAM keys.
@@ -124,7 +125,7 @@ func TestScramLogin(t *testing.T) {
 // logged with a hint.
 func TestScramRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, scramUsers(t), logTo(log))
 		for _, tt := range []struct{ user, password, says string }{
 			{"alice", "S3cret", `reason="wrong user name or password" client=c`},
@@ -136,7 +137,7 @@ func TestScramRefused(t *testing.T) {
 				t.Errorf("%s: CONNACK %v %s", tt.user, ack.Code, ack.Reason)
 			}
 			cl.wantClosed()
-			log.wantLine(t, `msg="client refused"`, tt.says)
+			wantLine(t, log, `msg="client refused"`, tt.says)
 		}
 		if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) {
 			p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // granting is an authenticator that accepts any client with a user name. The credentials of the
@@ -39,7 +40,7 @@ func (g granting) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 // affected.
 func TestCredentialsExpireOrAreRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, gone := &lines{}, new(atomic.Bool)
+		log, gone := &testutil.LogBuffer{}, new(atomic.Bool)
 		b := newBroker(t, logTo(log))
 		until := b.clock.now().Add(time.Hour)
 		b.m.opts.Auth = granting{until: until, gone: gone}
@@ -56,13 +57,13 @@ func TestCredentialsExpireOrAreRevoked(t *testing.T) {
 		}
 		b.m.ExpireLogins(until.Add(time.Second))
 		passing.wantDisconnect(mqtt.NotAuthorized)
-		log.wantLine(t, `msg="client disconnected by the server" reason="the credentials have expired"`, "client=one", "user=passing")
+		wantLine(t, log, `msg="client disconnected by the server" reason="the credentials have expired"`, "client=one", "user=passing")
 
 		gone.Store(true)
 		b.m.RecheckLogins()
 		guest.wantDisconnect(mqtt.NotAuthorized)
 		old.wantClosed()
-		log.wantLine(t, `msg="client disconnected by the server" reason="the credentials are no longer valid"`, "client=two", "user=guest")
+		wantLine(t, log, `msg="client disconnected by the server" reason="the credentials are no longer valid"`, "client=two", "user=guest")
 		stays.bytes([]byte{0xC0, 0})
 		if r := <-stays.got; r.h.Type != mqtt.PINGRESP {
 			t.Errorf("another user got %v", r.h.Type)
@@ -95,13 +96,13 @@ func TestLoginRefusals(t *testing.T) {
 		for result, want := range map[auth.Result]mqtt.ReasonCode{
 			auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword, auth.Busy: mqtt.ServerBusy,
 		} {
-			log := &lines{}
+			log := &testutil.LogBuffer{}
 			b := newBroker(t, logTo(log))
 			b.m.opts.Auth = refusing{result}
 			if _, ack := b.tryConnect(mqtt.V5, "a"); ack.Code != want || ack.Reason != result.Reason() {
 				t.Errorf("%v: CONNACK %v %q", result, ack.Code, ack.Reason)
 			}
-			log.wantLine(t, result.Reason(), result.Hint())
+			wantLine(t, log, result.Reason(), result.Hint())
 		}
 	})
 }

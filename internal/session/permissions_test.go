@@ -288,14 +288,14 @@ func TestPublishNeedsPermission(t *testing.T) {
 		rules := rulesOf(t, "user me", "topic write ok")
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 			for _, kept := range []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}} {
-				log := &lines{}
+				log := &testutil.LogBuffer{}
 				b := newBroker(t, ruled(rules), logTo(log))
 				watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 				watch.subscribe("#", 2)
 				me, _ := b.connect(v, "me", as("me"), kept)
-				log.take()
+				log.Take()
 				me.publish("no", "0", 0, 0)
-				log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
+				wantLine(t, log, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
 					"topic=no", `rule="no matching rule"`)
 				code := mqtt.Success
 				if v == mqtt.V5 {
@@ -354,11 +354,11 @@ func TestDuplicatePublishAfterRevocation(t *testing.T) {
 // them, deliveries are not checked individually.
 func TestSubscribeNeedsPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, logTo(log), ruled(rulesOf(t, "user me", "topic read a/#", "topic deny a/secret/#", "topic write w")))
 		for v, refused := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.UnspecifiedError, mqtt.V5: mqtt.NotAuthorized} {
 			me, _ := b.connect(v, fmt.Sprint("me", v), as("me"))
-			log.take()
+			log.Take()
 			for filter, want := range map[string]mqtt.ReasonCode{
 				"a/b/#": 1, "#": 1, "w": refused, "b/#": refused, "a/secret/+": refused, "$share/g/b": refused, "$share/g/a/b": 1,
 			} {
@@ -366,7 +366,7 @@ func TestSubscribeNeedsPermission(t *testing.T) {
 					t.Errorf("%v, %s: %v, want %v", v, filter, code, want)
 				}
 			}
-			log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`,
+			wantLine(t, log, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`,
 				"user=me", "filter=a/secret/+", "rule=acl:3")
 			for filter, complete := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
 				if s := me.c.subscription(filter); (s.Only == nil) != complete {

@@ -19,7 +19,7 @@ func as(name string) func(*mqtt.Connect) {
 func TestOtherUsersSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, clean := range []bool{false, true} {
-			log := &lines{}
+			log := &testutil.LogBuffer{}
 			b := newBroker(t, logTo(log))
 			old, _ := b.connect(mqtt.V5, "device", keep, as("alice"))
 			old.subscribe("x", 1)
@@ -35,12 +35,12 @@ func TestOtherUsersSession(t *testing.T) {
 			} else {
 				old.gone()
 			}
-			log.take()
+			log.Take()
 			next, ack := b.connect(mqtt.V5, "device", keep, as("bob"), func(p *mqtt.Connect) { p.CleanStart = clean })
 			if ack.SessionPresent {
 				t.Fatal("bob resumed alice's session")
 			}
-			log.wantLine(t, "level=INFO", "client=device", "user=bob", "owner=alice")
+			wantLine(t, log, "level=INFO", "client=device", "user=bob", "owner=alice")
 			pub, _ := b.connect(mqtt.V5, "pub")
 			pub.send("x", "for alice", 1)
 			next.nothing()

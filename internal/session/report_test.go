@@ -1,7 +1,6 @@
 package session
 
 import (
-	"bytes"
 	"io"
 	"log/slog"
 	"net/netip"
@@ -16,34 +15,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// lines collects log output for a test.
-type lines struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-// take returns the output since the last call.
-func (l *lines) take() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	defer l.buf.Reset()
-	return l.buf.String()
-}
-
 func logTo(w io.Writer) func(*broker) {
 	return func(b *broker) { b.log = slog.New(slog.NewTextHandler(w, nil)) }
 }
 
 // wantLine fails the test unless exactly one log line contains all of the texts.
-func (l *lines) wantLine(t *testing.T, texts ...string) {
+func wantLine(t *testing.T, l *testutil.LogBuffer, texts ...string) {
 	t.Helper()
-	log := l.take()
+	log := l.Take()
 	n := 0
 	for line := range strings.Lines(log) {
 		has := true
@@ -63,49 +42,49 @@ func (l *lines) wantLine(t *testing.T, texts ...string) {
 // the reason and the remedy.
 func TestReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, logTo(log), func(b *broker) { b.limits.Subscriptions = 1 })
 
 		b.m.opts.Auth = &auth.Signature{Username: "fleet", SecretKey: "s3cret"}
 		b.tryConnect(mqtt.V5, "device", func(p *mqtt.Connect) {
 			p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("fleet"), true, []byte("s3cret")
 		})
-		log.wantLine(t, "level=WARN", `msg="client refused" reason="wrong user name or password"`,
+		wantLine(t, log, "level=WARN", `msg="client refused" reason="wrong user name or password"`,
 			"client=device", "user=fleet", "address=127.0.0.1:1",
 			`code="0x86 Bad User Name or Password"`, "Base64(HMAC-SHA1(secretKey, client ID)), not secretKey")
 		b.m.opts.Auth = &auth.Anonymous{LoopbackOnly: true}
 		cl := b.dial(mqtt.V5)
 		cl.c.peer.Addr = netip.MustParseAddrPort("192.0.2.1:7")
 		cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("far"), ReceiveMaximum: 1, RequestProblem: true})
-		log.wantLine(t, `reason="not authorized"`, "client=far", "address=192.0.2.1:7", "allowAnonymous=true")
+		wantLine(t, log, `reason="not authorized"`, "client=far", "address=192.0.2.1:7", "allowAnonymous=true")
 
 		b.m.opts.Auth = everybody{}
 		b.tryConnect(mqtt.V5, "willing", func(p *mqtt.Connect) { p.HasWill, p.Will = true, mqtt.Will{Topic: []byte("w/t")} })
-		log.wantLine(t, "level=ERROR", `reason="will messages are disabled"`, "client=willing", "topic=w/t", "enableMetaModule=true")
+		wantLine(t, log, "level=ERROR", `reason="will messages are disabled"`, "client=willing", "topic=w/t", "enableMetaModule=true")
 
 		cl, _ = b.connect(mqtt.V5, "user-device", func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte("alice") })
 		cl.publish("$SYS/x/y", "", 1, 1)
 		cl.wantAck(mqtt.PUBACK, 1, mqtt.TopicNameInvalid)
-		log.wantLine(t, `msg="publish refused"`, "user=alice", "topic=$SYS/x/y", `code="0x90 Topic Name invalid"`)
+		wantLine(t, log, `msg="publish refused"`, "user=alice", "topic=$SYS/x/y", `code="0x90 Topic Name invalid"`)
 		cl.subscribe("a/b+", 1)
-		log.wantLine(t, `msg="subscription refused"`, "client=user-device", "filter=a/b+")
+		wantLine(t, log, `msg="subscription refused"`, "client=user-device", "filter=a/b+")
 		cl.subscribe("one", 1)
 		cl.subscribe("two", 1)
-		log.wantLine(t, `msg="subscription refused"`, "filter=two", "limit=1", "key=maxSubscriptions")
+		wantLine(t, log, `msg="subscription refused"`, "filter=two", "limit=1", "key=maxSubscriptions")
 		cl.publish("a/#", "", 0, 0)
-		log.wantLine(t, `msg="client disconnected by the server" reason="topic name contains a wildcard"`,
+		wantLine(t, log, `msg="client disconnected by the server" reason="topic name contains a wildcard"`,
 			"client=user-device", "topic=a/#")
 
 		cl, _ = b.connect(mqtt.V311, "quiet", func(p *mqtt.Connect) { p.KeepAlive = 30 })
 		cl.c.KeepAliveExpired()
-		log.wantLine(t, "level=INFO", `msg="client disconnected by the server" reason="keep-alive timeout"`,
+		wantLine(t, log, "level=INFO", `msg="client disconnected by the server" reason="keep-alive timeout"`,
 			"client=quiet", "keepAlive=30s")
 		cl, _ = b.connect(mqtt.V311, "slow")
 		cl.c.Disconnecting(&mqtt.Error{Reason: "it does not read", LogFields: []any{"limit", 7}})
-		log.wantLine(t, `reason="it does not read"`, "client=slow", "limit=7")
+		wantLine(t, log, `reason="it does not read"`, "client=slow", "limit=7")
 		cl = b.dial(mqtt.V5)
 		cl.c.Disconnecting(&mqtt.Error{Reason: "no CONNECT in time"})
-		log.wantLine(t, `msg="client refused" reason="no CONNECT in time" address=127.0.0.1:1`)
+		wantLine(t, log, `msg="client refused" reason="no CONNECT in time" address=127.0.0.1:1`)
 	})
 }
 
@@ -113,12 +92,12 @@ func TestReport(t *testing.T) {
 // reconnects occasionally is not logged.
 func TestDuplicateClientID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
+		log := &testutil.LogBuffer{}
 		b := newBroker(t, logTo(log))
 		b.connect(mqtt.V311, "dup")
 		for range 3 {
 			b.connect(mqtt.V311, "dup")
-			if got := log.take(); got != "" {
+			if got := log.Take(); got != "" {
 				t.Errorf("one takeover per minute was logged: %s", got)
 			}
 			b.clock.move(time.Minute)
@@ -126,7 +105,7 @@ func TestDuplicateClientID(t *testing.T) {
 		b.connect(mqtt.V311, "dup")
 		b.clock.move(time.Second)
 		b.connect(mqtt.V311, "dup")
-		log.wantLine(t, "level=WARN", `msg="duplicate client ID"`, "client=dup", "address=127.0.0.1:1", "other=127.0.0.1:1")
+		wantLine(t, log, "level=WARN", `msg="duplicate client ID"`, "client=dup", "address=127.0.0.1:1", "other=127.0.0.1:1")
 	})
 }
 

@@ -149,9 +149,9 @@ func (b *initializedBroker) subscribeToState(t *testing.T, exitFlag string) stri
 }
 
 // startDevice runs a program as pump-7 until kill is called or the test ends.
-func (b *initializedBroker) startDevice(t *testing.T, cmd *exec.Cmd) (out *output, kill func()) {
+func (b *initializedBroker) startDevice(t *testing.T, cmd *exec.Cmd) (out *testutil.LogBuffer, kill func()) {
 	t.Helper()
-	out = &output{}
+	out = &testutil.LogBuffer{}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = b.workDir, out, t.Output()
 	cmd.Env = append(cmd.Environ(), "MQTT_PASSWORD="+b.devicePassword)
 	cmd.SysProcAttr = broker.DieWithTest()

@@ -1,14 +1,12 @@
 package e2e
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -84,27 +82,9 @@ func findIn(t *testing.T, file, pattern string) []string {
 	return m[1:]
 }
 
-// output collects the output of a command.
-type output struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (o *output) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(b)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
-}
-
 // shell is a script that runs in its own process group.
 type shell struct {
-	output
+	testutil.LogBuffer
 	pid    int
 	exited chan struct{}
 }

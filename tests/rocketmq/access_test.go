@@ -3,13 +3,11 @@
 package rocketmq
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net/http"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -128,7 +126,7 @@ func expectNotReady(t *testing.T, path string, set []string, want string) {
 	for _, s := range set {
 		args = append(args, "--set", s)
 	}
-	var log output
+	var log testutil.LogBuffer
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Stdout, cmd.Stderr = &log, &log
 	testutil.Must(t, cmd.Start())
@@ -140,23 +138,4 @@ func expectNotReady(t *testing.T, path string, set []string, want string) {
 	if strings.Contains(log.String(), "msg=ready") {
 		t.Errorf("a node that cannot serve reported that it is ready:\n%s", log.String())
 	}
-}
-
-// output collects the output of a process.
-type output struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-// Write implements io.Writer.
-func (o *output) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.Write(b)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.String()
 }

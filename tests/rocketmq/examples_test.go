@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -119,7 +118,7 @@ func examples(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker, topic str
 	awaitOutput(t, received, topic+"/7/nothing QoS 1: \n")
 }
 
-func awaitOutput(t *testing.T, process *processOutput, what string) {
+func awaitOutput(t *testing.T, process *testutil.LogBuffer, what string) {
 	t.Helper()
 	testutil.Eventually(t, "the process prints "+what, func() bool { return strings.Contains(process.String(), what) }, process.String)
 }
@@ -152,24 +151,6 @@ func checkAnswered(t *testing.T, device *mqtttest.Async, box *mqtttest.Inbox, to
 	}
 }
 
-// processOutput collects the output of a process. It is safe for concurrent use.
-type processOutput struct {
-	mu  sync.Mutex
-	all bytes.Buffer
-}
-
-func (o *processOutput) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.all.Write(b)
-}
-
-func (o *processOutput) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.all.String()
-}
-
 // mustRun runs a process to completion and returns its output. It fails the test if the process
 // fails.
 func mustRun(t *testing.T, cmd *exec.Cmd) string {
@@ -183,9 +164,9 @@ func mustRun(t *testing.T, cmd *exec.Cmd) string {
 }
 
 // startProcess starts a process that runs until the test ends.
-func startProcess(t *testing.T, cmd *exec.Cmd) *processOutput {
+func startProcess(t *testing.T, cmd *exec.Cmd) *testutil.LogBuffer {
 	t.Helper()
-	var out processOutput
+	var out testutil.LogBuffer
 	cmd.Stdout, cmd.Stderr = &out, t.Output()
 	cmd.SysProcAttr = broker.DieWithTest()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

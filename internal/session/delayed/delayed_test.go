@@ -229,7 +229,7 @@ func TestFailureHoldsOnlyItsTopic(t *testing.T) {
 		pub.Publish("$delayed/1000/t/b", "other", 1)
 		n.advance(1001 * time.Second)
 		sub.ReceiveMessage("t/b", "other", 1)
-		testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
+		testutil.Eventually(t, "the failure is logged", func() bool { return n.log.Count("will retry") > 0 })
 		fails.Store(false)
 		sub.ReceiveMessage("t/a", "first", 1)
 		sub.ReceiveMessage("t/a", "second", 1)
@@ -272,7 +272,7 @@ func TestStandaloneKeepsTheOrderAfterARefusal(t *testing.T) {
 		n.Connect("one").Publish("$delayed/900/t/a", "first", 1)
 		n.Connect("another").Publish("$delayed/1000/t/b", "second", 1)
 		n.advance(1001 * time.Second)
-		testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
+		testutil.Eventually(t, "the failure is logged", func() bool { return n.log.Count("will retry") > 0 })
 		fails.Store(false)
 		n.advance(time.Second)
 		sub.ReceiveMessage("t/a", "first", 1)
@@ -435,7 +435,7 @@ func TestDisabledPrefixesAreOrdinaryTopics(t *testing.T) {
 		for _, name := range []string{"$delayed/1000/a", "$delayed/x", "$queue/a"} {
 			n.expectNothing(sub, name)
 		}
-		if q, d := n.countLogged("queuePrefix=true"), n.countLogged("delayedPublish=true"); q != 1 || d != 1 {
+		if q, d := n.log.Count("queuePrefix=true"), n.log.Count("delayedPublish=true"); q != 1 || d != 1 {
 			t.Errorf("the hints were logged %d and %d times", q, d)
 		}
 	})

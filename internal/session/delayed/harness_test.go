@@ -1,10 +1,6 @@
 package delayed_test
 
 import (
-	"bytes"
-	"log/slog"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,22 +28,7 @@ type node struct {
 	t     *testing.T
 	opts  session.Options
 	ahead atomic.Int64
-
-	mu  sync.Mutex
-	log bytes.Buffer
-}
-
-// Write implements io.Writer for the node's log.
-func (n *node) Write(b []byte) (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.log.Write(b)
-}
-
-func (n *node) countLogged(text string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return strings.Count(n.log.String(), text)
+	log   testutil.LogBuffer
 }
 
 func (n *node) now() time.Time          { return time.Now().Add(time.Duration(n.ahead.Load())) }
@@ -64,7 +45,7 @@ func start(t *testing.T, cluster *testkit.FakeCluster, change ...func(*session.O
 	n.Node = admintest.Start(t, admintest.Options{
 		Session: func(o *session.Options) {
 			o.QueuePrefix, o.DelayedPublish, o.DelayedLimits = true, true, delayed.Limits{Messages: 1000, Bytes: 1 << 20}
-			o.Now, o.Log = n.now, slog.New(slog.NewTextHandler(n, nil))
+			o.Now, o.Log = n.now, n.log.Logger()
 			if shared != nil {
 				o.Store = shared
 			}

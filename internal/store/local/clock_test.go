@@ -27,7 +27,7 @@ func TestSystemClockJumps(t *testing.T) {
 	for name, first := range map[string]time.Time{"right": time.Now(), "1970": time.Unix(60, 0), "ahead": time.Now().Add(2 * year)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			clock, log, disk := new(systemClock), new(lines), crashfs.New(1)
+			clock, log, disk := new(systemClock), new(testutil.LogBuffer), crashfs.New(1)
 			clock.set(first)
 			opts := local.Options{
 				Dir: "data", FS: disk, Wall: clock.now, SegmentSize: 8 << 10, RecentBytes: -1, DiskReserve: -1,
@@ -83,9 +83,9 @@ func TestSystemClockJumps(t *testing.T) {
 			}
 			jump := func(what string, by time.Duration) {
 				t.Helper()
-				logged := log.count("clock jumped")
+				logged := log.Count("clock jumped")
 				clock.add(by)
-				testutil.Eventually(t, what+" is logged", func() bool { return log.count("clock jumped") == logged+1 })
+				testutil.Eventually(t, what+" is logged", func() bool { return log.Count("clock jumped") == logged+1 })
 				check(what, 0)
 			}
 			restart := func(crash bool, downtime, by time.Duration) {

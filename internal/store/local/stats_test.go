@@ -1,12 +1,9 @@
 package local_test
 
 import (
-	"bytes"
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,24 +12,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
-
-// lines captures log output. It is safe for concurrent use.
-type lines struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *lines) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.buf.String(), text)
-}
 
 func openStats(t *testing.T, o local.Options) *local.Store {
 	t.Helper()
@@ -132,7 +111,7 @@ func TestStatsOfRetention(t *testing.T) {
 // In between, it refuses messages.
 func TestFullDisk(t *testing.T) {
 	const reserve = 4 << 20
-	fs, log := crashfs.New(1), new(lines)
+	fs, log := crashfs.New(1), new(testutil.LogBuffer)
 	fs.Limit(reserve + 3<<20)
 	s := openStats(t, local.Options{
 		// The interval is long enough for the write path to notice the full disk first.
@@ -154,11 +133,11 @@ func TestFullDisk(t *testing.T) {
 	if st := s.Stats(); !st.Full || st.Failed || st.DiskFree >= reserve {
 		t.Errorf("%+v", st)
 	}
-	testutil.Eventually(t, "the full disk is logged", func() bool { return log.count("the disk is nearly full") == 1 })
+	testutil.Eventually(t, "the full disk is logged", func() bool { return log.Count("the disk is nearly full") == 1 })
 	fs.Limit(1 << 30)
 	testutil.Eventually(t, "messages are accepted", func() bool { return s.Accepting() == nil })
-	testutil.Eventually(t, "the recovery is logged", func() bool { return log.count("disk space is available again") == 1 })
-	if n := log.count("the disk is nearly full"); n != 1 {
+	testutil.Eventually(t, "the recovery is logged", func() bool { return log.Count("disk space is available again") == 1 })
+	if n := log.Count("the disk is nearly full"); n != 1 {
 		t.Errorf("the full disk was logged %d times, want 1", n)
 	}
 }

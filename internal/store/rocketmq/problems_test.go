@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -25,7 +24,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
 	defer client.Close()
-	out := &testkit.LogBuffer{}
+	out := &testutil.LogBuffer{}
 	log := slog.New(slog.NewTextHandler(out, nil))
 	problems := health.NewTracker(log)
 	opened := make(chan *Store)

@@ -8,9 +8,6 @@ package nodetest
 import (
 	"context"
 	"io"
-	"log/slog"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,7 +52,7 @@ type Node struct {
 	err     error
 	stopped bool
 	clients []io.Closer
-	log     logBuffer
+	log     testutil.LogBuffer
 }
 
 // Start runs a node until the test ends, and returns once it accepts clients.
@@ -91,7 +88,7 @@ func Launch(t testing.TB, cfg *config.Config, o Options) *Node {
 			control.Host.Dial = host.Dial
 		}
 	}
-	log := slog.New(slog.NewTextHandler(&n.log, nil))
+	log := n.log.Logger()
 
 	go func() {
 		defer close(n.exited)
@@ -169,21 +166,4 @@ func (n *Node) Connect(id string, options ...mqtttest.Option) *mqtttest.Client {
 	c := n.Dial(hello.Version)
 	c.Handshake(hello)
 	return c
-}
-
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }

@@ -1,5 +1,5 @@
 // Package testutil has the helpers that all tests share: the fake clock, waiting for a condition,
-// workload sizes and seeds.
+// workload sizes, seeds and captured logs.
 package testutil
 
 import (

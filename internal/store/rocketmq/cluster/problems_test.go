@@ -19,7 +19,7 @@ import (
 func TestProblems(t *testing.T) { synctest.Test(t, testProblems) }
 
 func testProblems(t *testing.T) {
-	out := &testkit.LogBuffer{}
+	out := &testutil.LogBuffer{}
 	tr := health.NewTracker(slog.New(slog.NewTextHandler(out, nil)))
 	for _, tt := range []struct {
 		e    remoting.ResponseError
@@ -126,7 +126,7 @@ func TestClockOf(t *testing.T) {
 func TestNoBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
-		out := &testkit.LogBuffer{}
+		out := &testutil.LogBuffer{}
 		s := newCluster(t, p.Server.Addr(), Options{Problems: health.NewTracker(slog.New(slog.NewTextHandler(out, nil)))})
 		s.noteNameServers(remoting.ClusterInfo{}, nil)
 		s.noteNameServers(remoting.ClusterInfo{}, nil)

@@ -21,7 +21,7 @@ func TestListedFirstTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
 		p.ServeStoredMessages()
-		out := &testkit.LogBuffer{}
+		out := &testutil.LogBuffer{}
 		client, err := remoting.New(testkit.ClientOptions(t, p.Server.Addr()))
 		testutil.Must(t, err)
 		t.Cleanup(client.Close)

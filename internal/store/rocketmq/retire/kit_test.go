@@ -42,7 +42,7 @@ type node struct {
 	*rocketmq.Store
 	opts rocketmq.Options
 	host *memnet.Host
-	log  testkit.LogBuffer
+	log  testutil.LogBuffer
 }
 
 // start starts a node with an empty data directory, unless an option says otherwise.

@@ -2,11 +2,8 @@
 package testkit
 
 import (
-	"bytes"
 	"log/slog"
 	"os"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -43,39 +40,4 @@ func ClientOptions(t testing.TB, namesrv string) remoting.Options {
 func Allocates(t *testing.T, what string, limit float64, f func()) {
 	t.Helper()
 	testutil.Eventually(t, what+" stays within its allocation limit", func() bool { return testing.AllocsPerRun(100, f) <= limit })
-}
-
-// LogBuffer captures log output for a test to inspect. It is safe for concurrent use.
-type LogBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *LogBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *LogBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
-}
-
-// Count returns the number of times that the given substring occurs in the output.
-func (l *LogBuffer) Count(what string) int { return strings.Count(l.String(), what) }
-
-// HasLine reports whether any single line contains all of the given substrings.
-func (l *LogBuffer) HasLine(what ...string) bool {
-	for line := range strings.Lines(l.String()) {
-		all := true
-		for _, w := range what {
-			all = all && strings.Contains(line, w)
-		}
-		if all {
-			return true
-		}
-	}
-	return false
 }
