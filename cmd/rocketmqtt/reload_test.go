@@ -2,42 +2,24 @@ package main
 
 import (
 	"bufio"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"io"
 	"log/slog"
-	"math/big"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // newKeyPair returns a self-signed certificate with the given serial number, and its key.
 func newKeyPair(t *testing.T, serial int64) (cert, key []byte) {
 	t.Helper()
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(serial), NotAfter: time.Now().Add(time.Hour)}
-	c, err := x509.CreateCertificate(rand.Reader, template, template, &k.PublicKey, k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	c := certtest.SelfSigned(t, "broker", certtest.Serial(serial))
+	return []byte(certtest.PEM(c)), []byte(c.KeyPEM())
 }
 
 // SIGHUP loads the new certificate. A mismatched certificate and key change nothing, and the log

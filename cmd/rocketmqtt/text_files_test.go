@@ -2,14 +2,10 @@ package main
 
 import (
 	"crypto/rand"
-	"crypto/x509"
 	"encoding/binary"
-	"encoding/pem"
-	"math/big"
 	"os"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf16"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -27,11 +23,7 @@ func withLoneCR(text string) string { return strings.ReplaceAll(text, "\n", "\r"
 
 func TestCheckNamesWhatAnEditorDid(t *testing.T) {
 	ca, dir := certtest.Root(t, "ca"), t.TempDir()
-	cert := certtest.PEM(ca)
-	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1), NextUpdate: time.Now().Add(time.Hour)},
-		ca.Certificate, ca.Key)
-	testutil.Must(t, err)
-	crl := string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der}))
+	cert, crl := certtest.PEM(ca), ca.CRLPEM()
 	certFile, keyFile := certtest.Write(t, dir, "cert", cert), certtest.Write(t, dir, "key", ca.KeyPEM())
 	for _, c := range []struct {
 		key, text string

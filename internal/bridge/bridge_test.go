@@ -1,13 +1,6 @@
 package bridge_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,10 +8,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -277,20 +270,7 @@ func TestStartLazy(t *testing.T) {
 
 // writeCertificate writes a self-signed certificate that names its host only in the common name.
 func writeCertificate(t *testing.T, host string) (cert, key string) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	testutil.Must(t, err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: host}, NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	testutil.Must(t, err)
-	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
-	testutil.Must(t, err)
-	cert, key = filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
-	testutil.Must(t, os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
-	testutil.Must(t, os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), 0o600))
-	return cert, key
+	return certtest.SelfSigned(t, host, certtest.NoHosts, func(c *certtest.Cert) { c.IsCA = true }).Files()
 }
 
 // This test uses real sockets, and so the real clock.

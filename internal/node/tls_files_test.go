@@ -1,50 +1,24 @@
 package node
 
 import (
-	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
-	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf16"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 )
 
 // newKeyPair returns a self-signed certificate and its key in PEM format.
-func newKeyPair(t *testing.T) (cert, key string) {
+func newKeyPair(t *testing.T, options ...certtest.Option) (cert, key string) {
 	t.Helper()
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return selfSigned(t, k)
-}
-
-func selfSigned(t *testing.T, k crypto.Signer) (cert, key string) {
-	t.Helper()
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	c, err := x509.CreateCertificate(rand.Reader, template, template, k.Public(), k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c})),
-		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	c := certtest.SelfSigned(t, "test", options...)
+	return certtest.PEM(c), c.KeyPEM()
 }
 
 // Files with the Java proxy's default names are found in the conf directory without being
@@ -135,11 +109,7 @@ func TestRocketMQTLSConfig(t *testing.T) {
 // Clients that support only RSA key exchange need tlsRsaKeyExchange=true to connect. Other clients
 // can always connect, and use ECDHE.
 func TestRSAKeyExchange(t *testing.T) {
-	k, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, key := selfSigned(t, k)
+	cert, key := newKeyPair(t, certtest.RSA)
 	conf := confDir(t, config.ConnectConf, "enableTlsSever=true\n", "mqtt.crt", cert, "mqtt.key", key)
 	modem := []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 	for _, tt := range []struct {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -35,13 +36,7 @@ func (h *plainAlertConn) Write(b []byte) (int, error) {
 // not logged as a failure.
 func TestHandshakeFailuresAreExplained(t *testing.T) {
 	ours, others := newAuthority(t), newAuthority(t)
-	old := ours.template("old")
-	old.NotBefore, old.NotAfter = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
-	key, der := ours.sign(old, ours.cert, ours.key)
-	expired := ours.client(nil, 0)
-	expired.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
-	}
+	expired := ours.client(ours, 0, certtest.Expired)
 	handshake := func(c *tls.Config) func(net.Conn) {
 		c.ServerName = "127.0.0.1"
 		return func(nc net.Conn) {

@@ -1,127 +1,50 @@
 package server
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"io"
-	"math/big"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // authority is a CA that signs certificates for one test.
 type authority struct {
-	t      *testing.T
-	cert   *x509.Certificate
-	key    *ecdsa.PrivateKey
-	file   string
-	serial int64
+	*certtest.Cert
+	t    *testing.T
+	file string
 }
 
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
-	a := &authority{t: t}
-	template := a.template("authority")
-	template.IsCA, template.BasicConstraintsValid = true, true
-	template.KeyUsage = x509.KeyUsageCertSign
-	var der []byte
-	a.key, der = a.sign(template, template, nil)
-	var err error
-	a.cert, err = x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	a.file = writePEM(t, "CERTIFICATE", der)
-	return a
-}
-
-func (a *authority) template(name string) *x509.Certificate {
-	a.serial++
-	return &x509.Certificate{
-		SerialNumber: big.NewInt(a.serial),
-		Subject:      pkix.Name{CommonName: name},
-		NotBefore:    time.Now().Add(-time.Hour),
-		NotAfter:     time.Now().Add(time.Hour),
-		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-}
-
-func (a *authority) sign(template, parent *x509.Certificate, issuer *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte) {
-	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	if issuer == nil {
-		issuer = key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, issuer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return key, der
-}
-
-// issue creates a certificate and its key, and returns the paths of their files.
-func (a *authority) issue(name string) (cert, key string) {
-	a.t.Helper()
-	k, der := a.sign(a.template(name), a.cert, a.key)
-	b, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return writePEM(a.t, "CERTIFICATE", der), writePEM(a.t, "PRIVATE KEY", b)
+	ca := certtest.Root(t, "authority")
+	file, _ := ca.Files()
+	return &authority{ca, t, file}
 }
 
 // client returns a client configuration that trusts this CA. It presents a certificate signed by
 // issuer, or none if issuer is nil.
-func (a *authority) client(issuer *authority, version uint16) *tls.Config {
+func (a *authority) client(issuer *authority, version uint16, options ...certtest.Option) *tls.Config {
 	a.t.Helper()
-	c := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS10, MaxVersion: version}
-	c.RootCAs.AddCert(a.cert)
+	c := &tls.Config{RootCAs: a.Pool(), MinVersion: tls.VersionTLS10, MaxVersion: version}
 	if issuer != nil {
-		cert, err := tls.LoadX509KeyPair(issuer.issue("device"))
-		if err != nil {
-			a.t.Fatal(err)
-		}
+		cert := issuer.Issue("device", options...).Pair()[0]
 		// A certificate in Config.Certificates would not be sent unless the server lists its CA.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
 	return c
 }
 
-func writePEM(t *testing.T, kind string, der []byte) string {
-	t.Helper()
-	f, err := os.CreateTemp(t.TempDir(), "*.pem")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := pem.Encode(f, &pem.Block{Type: kind, Bytes: der}); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return f.Name()
-}
-
 // files returns a server configuration with a certificate issued by this CA.
 func (a *authority) files(f TLSFiles) *tls.Config {
 	a.t.Helper()
-	f.Cert, f.Key = a.issue("server")
+	f.Cert, f.Key = a.Issue("server").Files()
 	c, err := f.Config()
 	if err != nil {
 		a.t.Fatal(err)
@@ -332,8 +255,8 @@ func TestHandshakeTimeout(t *testing.T) {
 
 func TestTLSFilesErrors(t *testing.T) {
 	ours := newAuthority(t)
-	cert, key := ours.issue("server")
-	_, otherKey := ours.issue("other")
+	cert, key := ours.Issue("server").Files()
+	_, otherKey := ours.Issue("other").Files()
 	missing := filepath.Join(t.TempDir(), "missing.pem")
 	for _, c := range []struct {
 		files TLSFiles

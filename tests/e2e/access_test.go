@@ -3,7 +3,6 @@ package e2e
 import (
 	"crypto/ed25519"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -146,7 +145,7 @@ func TestKeyRemovedFromKeySet(t *testing.T) {
 
 func TestCARemovedFromFile(t *testing.T) {
 	kept, removed := newCertificates(t), newCertificates(t)
-	kept.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	kept.issue("server")
 	trusted := filepath.Join(t.TempDir(), "trusted.pem")
 	trust := func(cas ...*certificates) {
 		var all []byte
@@ -163,13 +162,10 @@ func TestCARemovedFromFile(t *testing.T) {
 	startLocal(t, "enableTlsServer=true", "mqttTlsPort="+port, "sslServerCertFile="+kept.path("server.crt"),
 		"sslServerKeyFile="+kept.path("server.key"),
 		"sslCaCertFile="+trusted, "login=certificate", "bindClientId=equal")
-	roots := x509.NewCertPool()
-	roots.AddCert(kept.cert)
 	device := func(ca *certificates, name string) func() *mqtttest.Client {
-		cert, key := ca.issue(name, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		config := &tls.Config{
-			RootCAs: roots, ClientSessionCache: tls.NewLRUClientSessionCache(1),
-			Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}},
+			RootCAs: kept.ca.Pool(), ClientSessionCache: tls.NewLRUClientSessionCache(1),
+			Certificates: ca.issue(name, clientOnly).Pair(),
 		}
 		return func() *mqtttest.Client {
 			conn, err := tls.Dial("tcp", addr, config)

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"net"
 	"net/http"
@@ -155,7 +154,7 @@ func TestHangupReadsPasswords(t *testing.T) {
 // requires a password.
 func TestLoginOfAListener(t *testing.T) {
 	c := newCertificates(t)
-	c.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	c.issue("server")
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
 	secure := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(secure)
@@ -183,9 +182,9 @@ func TestLoginOfAListener(t *testing.T) {
 // certificate is revoked, it is disconnected and cannot reconnect.
 func TestCertificateLogin(t *testing.T) {
 	c := newCertificates(t)
-	c.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
-	device, key := c.issue("pump-7", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	c.issue("pump-8", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	c.issue("server")
+	device := c.issue("pump-7", clientOnly)
+	c.issue("pump-8", clientOnly)
 	c.revoke()
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
 	secure := porttest.Addr(t)
@@ -212,11 +211,7 @@ func TestCertificateLogin(t *testing.T) {
 		t.Error("a client without a certificate or password was accepted")
 	}
 
-	roots := x509.NewCertPool()
-	roots.AddCert(c.cert)
-	nc, err := tls.Dial("tcp", secure, &tls.Config{
-		RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{device.Raw}, PrivateKey: key}},
-	})
+	nc, err := tls.Dial("tcp", secure, &tls.Config{RootCAs: c.ca.Pool(), Certificates: device.Pair()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,15 +2,9 @@ package e2e
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,6 +17,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -54,76 +49,39 @@ func wantDisconnect(t *testing.T, c *mqtttest.Client, reason string) {
 // certificates is a test CA. It writes the certificates that it issues to a directory, as PEM
 // files.
 type certificates struct {
-	t          *testing.T
-	dir        string
-	cert       *x509.Certificate
-	key        *ecdsa.PrivateKey
-	lastSerial int64 // the last serial number issued
+	t   *testing.T
+	dir string
+	ca  *certtest.Cert
 }
 
 func newCertificates(t *testing.T) *certificates {
 	t.Helper()
-	c := &certificates{t: t, dir: t.TempDir()}
-	c.cert, c.key = c.issue("ca", &x509.Certificate{
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	})
+	c := &certificates{t: t, dir: t.TempDir(), ca: certtest.Root(t, "ca")}
+	certtest.Write(t, c.dir, "ca.crt", certtest.PEM(c.ca))
 	return c
 }
 
 func (c *certificates) path(name string) string { return filepath.Join(c.dir, name) }
 
-func (c *certificates) write(name, kind string, der []byte) {
-	c.t.Helper()
-	if err := os.WriteFile(c.path(name), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
+// clientOnly makes a certificate unfit for a server.
+func clientOnly(c *certtest.Cert) {
+	certtest.NoHosts(c)
+	c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 }
 
-// issue writes name.crt and name.key, signed by the CA. The first certificate is the CA's own, and
-// is self-signed.
-func (c *certificates) issue(name string, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+// issue writes name.crt and name.key, signed by the CA.
+func (c *certificates) issue(name string, options ...certtest.Option) *certtest.Cert {
 	c.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.lastSerial++
-	template.SerialNumber, template.Subject, template.NotAfter = big.NewInt(c.lastSerial), pkix.Name{CommonName: name},
-		time.Now().Add(time.Hour)
-	by, with := c.cert, c.key
-	if by == nil {
-		by, with = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, by, &key.PublicKey, with)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.write(name+".crt", "CERTIFICATE", der)
-	c.write(name+".key", "PRIVATE KEY", private)
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return cert, key
+	cert := c.ca.Issue(name, options...)
+	certtest.Write(c.t, c.dir, name+".crt", certtest.PEM(cert))
+	certtest.Write(c.t, c.dir, name+".key", cert.KeyPEM())
+	return cert
 }
 
 // revoke writes the CA's certificate revocation list.
-func (c *certificates) revoke(revoked ...*x509.Certificate) {
+func (c *certificates) revoke(revoked ...*certtest.Cert) {
 	c.t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Minute), NextUpdate: time.Now().Add(time.Hour)}
-	for _, r := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
-			x509.RevocationListEntry{SerialNumber: r.SerialNumber, RevocationTime: time.Now()})
-	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, c.cert, c.key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.write("revoked.pem", "X509 CRL", der)
+	certtest.Write(c.t, c.dir, "revoked.pem", c.ca.CRLPEM(revoked...))
 }
 
 // If a token lists its client's permissions, everything else is denied.

@@ -3,19 +3,11 @@
 package mosquittoconf
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
-	"net"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -30,33 +22,26 @@ type certificates struct {
 
 func newCertificates(t *testing.T) *certificates {
 	t.Helper()
-	ca, otherCA := issue(t, "CA", nil), issue(t, "Other CA", nil)
-	server, revoked := issue(t, "server", &ca), issue(t, "ann", &ca)
-	key, err := x509.MarshalPKCS8PrivateKey(server.PrivateKey)
-	testutil.Must(t, err)
-	crl, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
-		Number: big.NewInt(1), ThisUpdate: ca.Leaf.NotBefore, NextUpdate: ca.Leaf.NotAfter,
-		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: revoked.Leaf.SerialNumber, RevocationTime: ca.Leaf.NotBefore}},
-	}, ca.Leaf, ca.PrivateKey.(*ecdsa.PrivateKey))
-	testutil.Must(t, err)
-	encode := func(kind string, der []byte) []byte { return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}) }
+	fleet := func(c *certtest.Cert) { c.Subject.Organization = []string{"Fleet"} }
+	ca, otherCA := certtest.Root(t, "CA", fleet), certtest.Root(t, "Other CA", fleet)
+	server, revoked := ca.Issue("server", fleet), ca.Issue("ann", fleet)
 	c := &certificates{
-		roots: x509.NewCertPool(),
+		roots: ca.Pool(),
 		files: map[string][]byte{
-			"ca.crt": encode("CERTIFICATE", ca.Leaf.Raw), "ca.crl": encode("X509 CRL", crl),
-			"server.crt": encode("CERTIFICATE", server.Leaf.Raw), "server.key": encode("PRIVATE KEY", key),
+			"ca.crt": []byte(certtest.PEM(ca)), "ca.crl": []byte(ca.CRLPEM(revoked)),
+			"server.crt": []byte(certtest.PEM(server)), "server.key": []byte(server.KeyPEM()),
 		},
-		clients: map[string]tls.Certificate{"bob": issue(t, "bob", &ca), "revoked": revoked, "foreign": issue(t, "bob", &otherCA)},
+		clients: map[string]tls.Certificate{
+			"bob": ca.Issue("bob", fleet).Pair()[0], "revoked": revoked.Pair()[0], "foreign": otherCA.Issue("bob", fleet).Pair()[0],
+		},
 	}
-	c.roots.AddCert(ca.Leaf)
-	c.addChain(t, &ca)
+	c.addChain(t, ca)
 	return c
 }
 
 // addChain adds a server certificate with two intermediate CAs, in files named as by certbot.
-func (c *certificates) addChain(t *testing.T, root *tls.Certificate) {
+func (c *certificates) addChain(t *testing.T, top *certtest.Cert) {
 	t.Helper()
-	top := certtest.From(t, root)
 	upper := top.Issue("upper", certtest.CA)
 	lower := upper.Issue("lower", certtest.CA)
 	leaf := lower.Issue("server")
@@ -69,25 +54,4 @@ func (c *certificates) addChain(t *testing.T, root *tls.Certificate) {
 		testutil.Must(t, err)
 		c.files["capath/"+strings.TrimSpace(string(hash))+".0"] = []byte(certtest.PEM(ca))
 	}
-}
-
-// issue creates a certificate. If by is nil, it creates a CA.
-func issue(t *testing.T, name string, by *tls.Certificate) tls.Certificate {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	testutil.Must(t, err)
-	template := &x509.Certificate{
-		Subject:   pkix.Name{Organization: []string{"Fleet"}, CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, BasicConstraintsValid: true,
-	}
-	if by == nil {
-		template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-		by = &tls.Certificate{Leaf: template, PrivateKey: key}
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, by.Leaf, key.Public(), by.PrivateKey)
-	testutil.Must(t, err)
-	leaf, err := x509.ParseCertificate(der)
-	testutil.Must(t, err)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }

@@ -2,10 +2,8 @@ package auth
 
 import (
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
-	"math/big"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 )
 
 // The claims have the shapes that each provider documents.
@@ -80,11 +79,12 @@ func TestKeyIssuer(t *testing.T) {
 }
 
 func TestCertificateBoundToken(t *testing.T) {
-	ca := newTestCA(t, "plant")
-	own, other := ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2)}), ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(3)})
+	ca := certtest.Root(t, "plant")
+	own := ca.Issue("device")
+	other := ca.Issue("device", func(c *certtest.Cert) { c.Key = own.Key })
 	sum := sha256.Sum256(own.Raw)
 	claims := jwt.MapClaims{"cnf": map[string]any{"x5t#S256": base64.RawURLEncoding.EncodeToString(sum[:])}}
-	if checkConfirmation(ca.request(own), claims) != nil || checkConfirmation(ca.request(other), claims) == nil {
+	if checkConfirmation(verifiedBy(ca, own), claims) != nil || checkConfirmation(verifiedBy(ca, other), claims) == nil {
 		t.Error("the token is not bound to its certificate")
 	}
 }

@@ -2,50 +2,21 @@ package remoting
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"math/big"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// selfSigned returns a server configuration with a self-signed certificate for 127.0.0.1, and a
-// pool that trusts it.
-func selfSigned(t *testing.T) (*tls.Config, *x509.CertPool) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(cert)
-	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, pool
-}
-
 func TestTLS(t *testing.T) {
-	conf, pool := selfSigned(t)
-	s := remotingtest.StartTLS(t, okSend, conf)
-	c := client(t, Options{TLS: &tls.Config{RootCAs: pool}})
+	cert := certtest.SelfSigned(t, "broker")
+	s := remotingtest.StartTLS(t, okSend, &tls.Config{Certificates: cert.Pair()})
+	c := client(t, Options{TLS: &tls.Config{RootCAs: cert.Pool()}})
 	ch := sendMany(c, s.Addr(), 100, testutil.Timeout, make([]byte, 1000))
 	for i := range 100 {
 		if got := receive(t, ch); got.n != i || got.err != nil {
@@ -56,8 +27,8 @@ func TestTLS(t *testing.T) {
 }
 
 func TestTLSRefused(t *testing.T) {
-	conf, _ := selfSigned(t)
-	s := remotingtest.StartTLS(t, okSend, conf)
+	cert := certtest.SelfSigned(t, "broker")
+	s := remotingtest.StartTLS(t, okSend, &tls.Config{Certificates: cert.Pair()})
 	c := client(t, Options{TLS: &tls.Config{RootCAs: x509.NewCertPool()}})
 	_, err := c.SendSync(context.Background(), s.Addr(), &SendRequest{Topic: "T"})
 	var unknownAuthority x509.UnknownAuthorityError

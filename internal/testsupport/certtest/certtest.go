@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -42,6 +43,12 @@ func RSA(c *Cert) {
 	c.Key = key
 }
 
+// NoHosts removes the host name and the IP address from a certificate.
+func NoHosts(c *Cert) { c.DNSNames, c.IPAddresses = nil, nil }
+
+// Serial sets the serial number, which is otherwise random.
+func Serial(n int64) Option { return func(c *Cert) { c.SerialNumber = big.NewInt(n) } }
+
 // Expired makes a certificate end an hour ago.
 func Expired(c *Cert) { c.NotAfter = time.Now().Add(-time.Hour) }
 
@@ -56,12 +63,13 @@ func DaysLeft(left, lifetime int) Option {
 // Root returns a self-signed CA.
 func Root(t testing.TB, name string, options ...Option) *Cert {
 	t.Helper()
-	return (&Cert{t: t}).Issue(name, append([]Option{CA}, options...)...)
+	return SelfSigned(t, name, append([]Option{CA}, options...)...)
 }
 
-// From converts a certificate whose Leaf is set.
-func From(t testing.TB, c *tls.Certificate) *Cert {
-	return &Cert{Certificate: c.Leaf, Key: c.PrivateKey.(crypto.Signer), t: t}
+// SelfSigned is like Issue for a certificate that is signed with its own key.
+func SelfSigned(t testing.TB, name string, options ...Option) *Cert {
+	t.Helper()
+	return (&Cert{t: t}).Issue(name, options...)
 }
 
 // Issue returns a certificate that is valid for localhost and 127.0.0.1, and signed by ca.
@@ -101,6 +109,28 @@ func (ca *Cert) KeyPEM() string {
 	der, err := x509.MarshalPKCS8PrivateKey(ca.Key)
 	testutil.Must(ca.t, err)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+}
+
+// Files writes the certificate and its key to a new directory each, and returns their paths.
+func (ca *Cert) Files() (cert, key string) {
+	return Write(ca.t, ca.t.TempDir(), "cert.pem", PEM(ca)), Write(ca.t, ca.t.TempDir(), "key.pem", ca.KeyPEM())
+}
+
+// CRL returns a revocation list in DER format that is valid until the given time.
+func (ca *Cert) CRL(until time.Time, revoked ...*Cert) []byte {
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: until}
+	for _, c := range revoked {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
+			x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: list.ThisUpdate})
+	}
+	der, err := x509.CreateRevocationList(rand.Reader, list, ca.Certificate, ca.Key)
+	testutil.Must(ca.t, err)
+	return der
+}
+
+// CRLPEM returns a revocation list in PEM format that is valid as long as the CA.
+func (ca *Cert) CRLPEM(revoked ...*Cert) string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: ca.CRL(ca.NotAfter, revoked...)}))
 }
 
 // Pair returns the certificate for a tls.Config, followed by the given intermediate certificates.
