@@ -238,39 +238,26 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 		done.Appended(token, store.Position{}, nil)
 		return
 	}
-	w := &claimed{p: p, m: *m, done: done, token: token}
 	before, _, ok, err := p.log.WillStatus(m.Client, m.WillID)
 	if err != nil || !ok {
 		done.Appended(token, store.Position{}, err)
 		return
 	}
-	w.claim = sessionlog.Claim{Since: before.Since + 1}
-	p.log.ClaimWill(m.Client, m.WillID, before, w.claim, w)
-}
-
-// claimed is a will that a node has claimed for publishing.
-type claimed struct {
-	p     *process
-	m     store.Message
-	claim sessionlog.Claim
-	done  store.Completion
-	token uint64
-}
-
-// Appended implements store.Completion. It publishes the will if the claim succeeded.
-func (w *claimed) Appended(_ uint64, _ store.Position, err error) {
-	got, mine, ok, failed := w.p.log.WillStatus(w.m.Client, w.m.WillID)
-	err = errors.Join(err, failed)
-	if err != nil || !ok || !mine || got != w.claim {
-		w.done.Appended(w.token, store.Position{}, err)
-		return
-	}
-	client, id := w.m.Client, w.m.WillID
-	w.m.Client, w.m.Will, w.m.WillID = "", false, 0
-	w.p.tasks.Go(func() {
-		w.p.Store.Append(&w.m, nil, 0)
-		w.p.log.WillSent(client, id, w.done)
-	})
+	will, claim := *m, sessionlog.Claim{Since: before.Since + 1}
+	p.log.ClaimWill(m.Client, m.WillID, before, claim, store.ErrorFunc(func(err error) {
+		client, id := will.Client, will.WillID
+		got, mine, ok, failed := p.log.WillStatus(client, id)
+		err = errors.Join(err, failed)
+		if err != nil || !ok || !mine || got != claim {
+			done.Appended(token, store.Position{}, err)
+			return
+		}
+		will.Client, will.Will, will.WillID = "", false, 0
+		p.tasks.Go(func() {
+			p.Store.Append(&will, nil, 0)
+			p.log.WillSent(client, id, done)
+		})
+	}))
 }
 
 // PendingWills implements store.Store.

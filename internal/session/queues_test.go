@@ -53,21 +53,13 @@ func queueOf(topic string) store.Queue {
 // Append implements store.Store.
 func (m *manyQueues) Append(msg *store.Message, done store.Completion, token uint64) {
 	if done != nil {
-		done = withQueue{done, m.queue(msg.Topic)}
+		outer, queue := done, m.queue(msg.Topic)
+		done = store.CompletionFunc(func(at store.Position, err error) {
+			at.Queue = queue
+			outer.Appended(token, at, err)
+		})
 	}
 	m.Store.Append(msg, done, token)
-}
-
-// withQueue is a completion that fills in the message's queue.
-type withQueue struct {
-	store.Completion
-	queue store.Queue
-}
-
-// Appended implements store.Completion.
-func (p withQueue) Appended(token uint64, at store.Position, err error) {
-	at.Queue = p.queue
-	p.Completion.Appended(token, at, err)
 }
 
 func (m *manyQueues) all() []store.Queue {

@@ -77,16 +77,10 @@ func cpuTime(tb testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// completions receives the results of appends to the embedded store.
-type completions chan error
-
-// Appended implements store.Completion.
-func (w completions) Appended(_ uint64, _ store.Position, err error) { w <- err }
-
 // segmentsLog is the embedded store.
 type segmentsLog struct {
 	s        *local.Store
-	done     completions
+	done     store.Waiter
 	inFlight int // messages awaiting completion
 }
 
@@ -95,7 +89,7 @@ func openSegments(tb testing.TB, dir string) appendLog {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return &segmentsLog{s: s, done: make(completions, 128)}
+	return &segmentsLog{s: s, done: make(store.Waiter, 128)}
 }
 
 func (l *segmentsLog) appendGroup(tb testing.TB, group []store.Message) {
@@ -111,7 +105,7 @@ func (l *segmentsLog) appendGroup(tb testing.TB, group []store.Message) {
 
 func (l *segmentsLog) wait(tb testing.TB) {
 	for ; l.inFlight > 0; l.inFlight-- {
-		if err := <-l.done; err != nil {
+		if err := l.done.Wait(); err != nil {
 			tb.Fatal(err)
 		}
 	}

@@ -78,13 +78,13 @@ func TestBacklog(t *testing.T) {
 // An imported backlog is shown under its real topics, and not as a subscription.
 func TestImportedBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, w := admintest.Start(t, admintest.Options{}), &written{t: t}
+		n, w := admintest.Start(t, admintest.Options{}), new(store.WriteGroup)
 		b := store.Imported{Topic: carrier.Topic("run", 1), From: n.Store().Next(0)}
-		w.Add(2)
 		for _, name := range []string{"a/1", "a/2"} {
-			n.Store().Append(carrier.Wrap(b.Topic, carrier.Delivery{QoS: 1}, &store.Message{Topic: name, Payload: []byte("old")}), w, 0)
+			m := carrier.Wrap(b.Topic, carrier.Delivery{QoS: 1}, &store.Message{Topic: name, Payload: []byte("old")})
+			n.Store().Append(m, w.Add(), 0)
 		}
-		w.Wait()
+		testutil.Must(t, w.Wait())
 		sender := n.Connect("sender")
 		sender.Publish("a/0", "before the subscription", 1)
 		testutil.Eventually(t, "the message has been delivered", func() bool { return n.Admin().Topic("a/0") != nil })
@@ -96,10 +96,9 @@ func TestImportedBacklog(t *testing.T) {
 			{Kind: store.Detach, Expiry: 3600},
 		} {
 			c.Client = "dev"
-			w.Add(1)
-			n.Store().Change(&c, w, 0)
+			n.Store().Change(&c, w.Add(), 0)
 		}
-		w.Wait()
+		testutil.Must(t, w.Wait())
 		sender.Publish("a/3", "new", 1)
 		found, err := n.Admin().Backlog("dev", 9)
 		testutil.Must(t, err)
@@ -123,16 +122,15 @@ func TestBacklogBound(t *testing.T) {
 		c := n.Connect("dev")
 		c.TrySubscribe(1, "a", "$share/g/b")
 		goOffline(t, n, c, "dev")
-		w := &written{t: t}
+		w := new(store.WriteGroup)
 		for _, step := range []struct {
 			messages int
 			exact    bool
 		}{{10_000, true}, {1, false}} {
-			w.Add(step.messages)
 			for range step.messages {
-				n.Store().Append(&store.Message{Topic: "a", Payload: []byte("x"), QoS: 1}, w, 0)
+				n.Store().Append(&store.Message{Topic: "a", Payload: []byte("x"), QoS: 1}, w.Add(), 0)
 			}
-			w.Wait()
+			testutil.Must(t, w.Wait())
 			testutil.Eventually(t, "the count ends in time", func() bool {
 				b, err := n.Admin().Backlog("dev", 5)
 				return err == nil && b.Count == b.Bound && b.Exact == step.exact && len(b.Messages) == 5 && len(b.Notes) == 1

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,22 +118,9 @@ func TestClientQueries(t *testing.T) {
 	})
 }
 
-// written is a store.Completion that waits for many changes.
-type written struct {
-	sync.WaitGroup
-	t testing.TB
-}
-
-func (w *written) Appended(_ uint64, _ store.Position, err error) {
-	if err != nil {
-		w.t.Error(err)
-	}
-	w.Done()
-}
-
 // storeSessions stores offline sessions, each with a subscription and one of 100 users.
 func storeSessions(t testing.TB, n *admintest.Node, count int) {
-	w := &written{t: t}
+	w := new(store.WriteGroup)
 	for i := range count {
 		id := fmt.Sprint("dev-", i)
 		for _, c := range []store.Change{
@@ -142,11 +128,10 @@ func storeSessions(t testing.TB, n *admintest.Node, count int) {
 			{Kind: store.Subscribe, Client: id, Subscription: store.Subscription{Filter: "fleet/" + id + "/#", QoS: 1}},
 			{Kind: store.Detach, Client: id, Expiry: 0xFFFFFFFF},
 		} {
-			w.Add(1)
-			n.Store().Change(&c, w, 0)
+			n.Store().Change(&c, w.Add(), 0)
 		}
 	}
-	w.Wait()
+	testutil.Must(t, w.Wait())
 }
 
 // A large total is counted once, and marked as an estimate while it is reused.

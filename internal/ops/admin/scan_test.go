@@ -133,14 +133,13 @@ func (l *holedLog) Watch(filter string) ([]store.Position, error) {
 // A search ends at expired messages, continues past damaged ones, and admits to an omitted queue.
 func TestLoggedWithMissingParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, w := &holedLog{}, &written{t: t}
+		log, w := &holedLog{}, new(store.WriteGroup)
 		n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) { log.Store, o.Store = o.Store, log }})
 		first := n.Store().Next(0)
-		w.Add(300)
 		for range 300 {
-			n.Store().Append(&store.Message{Topic: "a", QoS: 1}, w, 0)
+			n.Store().Append(&store.Message{Topic: "a", QoS: 1}, w.Add(), 0)
 		}
-		w.Wait()
+		testutil.Must(t, w.Wait())
 		expect := func(what string, limit, messages int, incomplete bool) {
 			t.Helper()
 			page, err := n.Admin().Logged("a", "", limit)

@@ -13,20 +13,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-type delayResult chan error
-
-func (r delayResult) Appended(_ uint64, _ store.Position, err error) { r <- err }
-
 func TestDelayedRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, users(t))
 		for i, name := range []string{"a/1", "a/2", "b"} {
-			done := make(delayResult, 1)
+			done := store.NewWaiter()
 			s.node.Store().Delay(&store.Delayed{
 				Message: store.Message{Topic: name, Payload: []byte("secret")}, Publisher: "dev",
 				Due: time.Now().UnixMilli() + 3_600_000 + int64(i),
 			}, done, 0)
-			testutil.Must(t, <-done)
+			testutil.Must(t, done.Wait())
 		}
 		var page admin.DelayedPage
 		_, body := s.request(http.MethodGet, "/delayed?filter=a/%23&client=dev&limit=1", "alice", "")

@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,19 +24,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// storedChanges is a store.Completion that waits for many changes.
-type storedChanges struct {
-	sync.WaitGroup
-	b *testing.B
-}
-
-func (s *storedChanges) Appended(_ uint64, _ store.Position, err error) {
-	if err != nil {
-		s.b.Error(err)
-	}
-	s.Done()
-}
-
 // startLargeFleet gives each device a user, a persistent session and a topic. A tenth of the
 // devices is online, and another tenth is being refused.
 func startLargeFleet(b *testing.B, devices int) *admintest.Node {
@@ -45,7 +31,7 @@ func startLargeFleet(b *testing.B, devices int) *admintest.Node {
 	n := admintest.Start(b, admintest.Options{
 		TopicTreeBytes: 160 << 20, Session: func(o *session.Options) { o.Limits = session.Limits{} },
 	})
-	publisher, stored := n.Connect("publisher"), &storedChanges{b: b}
+	publisher, stored := n.Connect("publisher"), new(store.WriteGroup)
 	var changes []users.Change
 	for i := range devices {
 		id := fmt.Sprint("pump-", i)
@@ -56,11 +42,10 @@ func startLargeFleet(b *testing.B, devices int) *admintest.Node {
 			{Kind: store.Subscribe, Client: id, Subscription: store.Subscription{Filter: "set/" + id, QoS: 1}},
 			{Kind: store.Detach, Client: id, Expiry: math.MaxUint32},
 		} {
-			stored.Add(1)
-			n.Store().Change(&c, stored, 0)
+			n.Store().Change(&c, stored.Add(), 0)
 		}
 	}
-	stored.Wait()
+	testutil.Must(b, stored.Wait())
 	publisher.Ping()
 	for batch := range slices.Chunk(changes, 1000) {
 		_, err := n.Admin().SetUsers(b.Context(), batch)

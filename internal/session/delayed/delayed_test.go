@@ -177,11 +177,11 @@ func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
 			key = d.Key
 			return true
 		}))
-		done := make(completion, 1)
+		done := store.NewWaiter()
 		n.opts.Store.Change(&store.Change{Kind: store.Receive, Client: "pub", Intent: store.Intent{
 			PacketID: p.PacketID, Key: key, Sum: ^xxhash.Sum64String("t/a\x00once"),
 		}}, done, 0)
-		testutil.Must(t, <-done)
+		testutil.Must(t, done.Wait())
 
 		n.advance(1001 * time.Second)
 		sub.ReceiveMessage("t/a", "once", 1)
@@ -194,10 +194,6 @@ func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
 		n.expectNothing(sub, "t/a")
 	})
 }
-
-type completion chan error
-
-func (c completion) Appended(_ uint64, _ store.Position, err error) { c <- err }
 
 // failingStore fails to publish one message while its flag is set.
 type failingStore struct {

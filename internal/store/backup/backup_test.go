@@ -24,10 +24,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-type completion chan error
-
-func (c completion) Appended(_ uint64, _ store.Position, err error) { c <- err }
-
 func open(t testing.TB, dir string) *local.Store {
 	t.Helper()
 	s, err := local.Open(local.Options{Dir: dir, DiskReserve: -1, NoSync: true})
@@ -40,9 +36,9 @@ func open(t testing.TB, dir string) *local.Store {
 func sample(t testing.TB) (s *local.Store, dir string, archive []byte) {
 	t.Helper()
 	dir = t.TempDir()
-	s, done := open(t, dir), make(completion, 1)
+	s, done := open(t, dir), store.NewWaiter()
 	s.Append(&store.Message{Topic: "a", QoS: 1, Retain: true, Payload: []byte("on")}, done, 0)
-	testutil.Must(t, <-done)
+	testutil.Must(t, done.Wait())
 	for _, name := range []string{"bans.jsonl", "notes/größe.txt", "rocketmq/derived", "replaced-1/old", "bad\nname"} {
 		testutil.Must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		testutil.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))

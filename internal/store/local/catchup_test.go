@@ -67,7 +67,7 @@ func fillArchive(tb testing.TB, n, every int) *archive {
 	a := &archive{disk: &countingFS{FS: vfs.NewMem()}}
 	a.opts = local.Options{Dir: "data", FS: a.disk, DiskReserve: -1, SegmentSize: 2 << 20, RecentBytes: -1}
 	a.open(tb)
-	w := make(replies, n)
+	w := make(store.Waiter, n)
 	for i := range n {
 		m := store.Message{Topic: fmt.Sprintf("common/%d/%d", i%50, i%3), QoS: 1, Payload: fmt.Appendf(nil, "%0*d", body, i)}
 		if i%every == every-1 {
@@ -77,9 +77,7 @@ func fillArchive(tb testing.TB, n, every int) *archive {
 		a.store.Append(&m, w, 0)
 	}
 	for range n {
-		if r := <-w; r.err != nil {
-			tb.Fatal(r.err)
-		}
+		testutil.Must(tb, w.Wait())
 	}
 	a.size = a.store.Stats().LogBytes
 	return a
@@ -210,9 +208,9 @@ func TestWithoutIndex(t *testing.T) {
 func TestLargeMessageIsShared(t *testing.T) {
 	a := fillArchive(t, 1, 1)
 	defer a.close(t)
-	w := make(replies, 1)
+	w := store.NewWaiter()
 	a.store.Append(&store.Message{Topic: "firmware", QoS: 1, Payload: make([]byte, 1<<20)}, w, 0)
-	at := (<-w).at
+	at := (<-w).At
 	first, err := a.store.Get(at)
 	testutil.Must(t, err)
 	before := a.disk.read.Load()

@@ -63,26 +63,18 @@ func (h *history) start() error {
 	return nil
 }
 
-// stepCompletion is the store.Completion of one step.
-type stepCompletion struct {
-	h    *history
-	turn int
-	wg   *sync.WaitGroup
-}
-
-// Appended implements store.Completion.
-func (a stepCompletion) Appended(_ uint64, _ store.Position, err error) {
-	a.h.mu.Lock()
-	defer a.h.mu.Unlock()
-	if err == nil && a.h.acked != a.turn {
-		a.h.wrong = fmt.Errorf("step %d was acknowledged out of order, after %d others", a.turn, a.h.acked)
+// completeStep records the result of a step, and checks that it arrives in order.
+func (h *history) completeStep(turn int, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err == nil && h.acked != turn {
+		h.wrong = fmt.Errorf("step %d was acknowledged out of order, after %d others", turn, h.acked)
 	}
 	if err == nil {
-		a.h.acked++
+		h.acked++
 	} else if !errors.Is(err, store.ErrFailed) && !errors.Is(err, store.ErrClosed) {
-		a.h.wrong = fmt.Errorf("a step was refused with %w", err)
+		h.wrong = fmt.Errorf("a step was refused with %w", err)
 	}
-	a.wg.Done()
 }
 
 // steps issues n random steps, a few at a time. It stops early if the store fails.
@@ -107,7 +99,11 @@ func (h *history) steps(n int) {
 			}
 			h.unconfirmed = append(h.unconfirmed, s)
 			wg.Add(1)
-			done := stepCompletion{h, len(h.unconfirmed) - 1, &wg}
+			turn := len(h.unconfirmed) - 1
+			done := store.ErrorFunc(func(err error) {
+				h.completeStep(turn, err)
+				wg.Done()
+			})
 			if s.Change != nil {
 				h.store.Change(s.Change, done, 0)
 			} else {
@@ -225,32 +221,16 @@ func (h *history) readFrom(first int64) (out []string) {
 // opened.
 func (h *history) probe() []store.Position {
 	h.t.Helper()
-	var wg sync.WaitGroup
-	wg.Add(2)
-	h.store.Change(&store.Change{Kind: store.Connect, Client: "probe"}, probeCompletion{h.t, &wg}, 0)
-	h.store.Change(&store.Change{Kind: store.Checkpoint}, probeCompletion{h.t, &wg}, 0)
-	wg.Wait()
+	var writes store.WriteGroup
+	h.store.Change(&store.Change{Kind: store.Connect, Client: "probe"}, writes.Add(), 0)
+	h.store.Change(&store.Change{Kind: store.Checkpoint}, writes.Add(), 0)
+	testutil.Must(h.t, writes.Wait())
 	s, err := h.store.Load("probe")
 	if err != nil || s == nil {
 		h.t.Fatalf("load: %v, %v", s, err)
 	}
-	wg.Add(1)
-	h.store.Change(&store.Change{Kind: store.Remove, Client: "probe"}, probeCompletion{h.t, &wg}, 0)
-	wg.Wait()
+	testutil.Must(h.t, change(h.store, &store.Change{Kind: store.Remove, Client: "probe"}))
 	return s.SentUpTo
-}
-
-type probeCompletion struct {
-	t  *testing.T
-	wg *sync.WaitGroup
-}
-
-// Appended implements store.Completion.
-func (p probeCompletion) Appended(_ uint64, _ store.Position, err error) {
-	if err != nil {
-		p.t.Errorf("the store refused a change: %v", err)
-	}
-	p.wg.Done()
 }
 
 // workload opens the store, runs some steps and closes it, twice.

@@ -81,29 +81,15 @@ func message(i int) *store.Message {
 
 // publish appends m and waits for the result.
 func publish(s *local.Store, m *store.Message) (store.Position, error) {
-	w := make(replies, 1)
-	s.Append(m, w, 0)
-	a := <-w
-	return a.at, a.err
+	return store.Await(func(done store.Completion) { s.Append(m, done, 0) })
 }
 
 // change writes c and waits for the result.
 func change(s *local.Store, c *store.Change) error {
-	w := make(replies, 1)
+	w := store.NewWaiter()
 	s.Change(c, w, 0)
-	return (<-w).err
+	return w.Wait()
 }
-
-// replies is a store.Completion that sends each result to the channel.
-type replies chan reply
-
-type reply struct {
-	at  store.Position
-	err error
-}
-
-// Appended implements store.Completion.
-func (w replies) Appended(_ uint64, at store.Position, err error) { w <- reply{at, err} }
 
 // segments returns the paths of the segment files, in order.
 func (w *sampleLog) segments(t *testing.T) []string {

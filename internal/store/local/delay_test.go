@@ -21,7 +21,7 @@ func TestCommitDelay(t *testing.T) {
 	onDevice(t, 1<<30, local.Options{CommitDelay: 5 * time.Second}, func(d *device) {
 		began := time.Now()
 		from := subscribeOffline(d.T, d.Store, "away", "t")
-		before, acks := d.syncs(), make(result, 20)
+		before, acks := d.syncs(), make(store.Waiter, 20)
 		if waited := time.Since(began); waited > 0 {
 			d.Errorf("the changes of a session waited for %v", waited)
 		}

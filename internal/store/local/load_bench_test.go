@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Measures the session lookup of a CONNECT among 100,000 sessions, which is more than the memtables
@@ -17,7 +18,7 @@ func BenchmarkLoad(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = s.Close() })
-	w := make(replies, 2*sessions)
+	w := make(store.Waiter, 2*sessions)
 	for i := range sessions {
 		client := fmt.Sprint("device-", i*7919%sessions)
 		s.Change(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600}, w, 0)
@@ -25,9 +26,7 @@ func BenchmarkLoad(b *testing.B) {
 			w, 0)
 	}
 	for range cap(w) {
-		if r := <-w; r.err != nil {
-			b.Fatal(r.err)
-		}
+		testutil.Must(b, w.Wait())
 	}
 	for name, form := range map[string]string{"stored": "device-%d", "new": "device-%dx"} {
 		b.Run(name, func(b *testing.B) {

@@ -42,21 +42,6 @@ func (s *multiQueueStore) at(q store.Queue) (log store.Store, i int, err error) 
 	return s.logs[i], i, nil
 }
 
-// queueCompletion forwards a completion, translating its position to the outer store's queue.
-type queueCompletion struct {
-	i    int
-	qos  byte
-	done store.Completion
-}
-
-func (p queueCompletion) Appended(token uint64, at store.Position, err error) {
-	at.Queue = queueOf(p.i)
-	if p.qos == 0 {
-		at = store.Position{Offset: -1}
-	}
-	p.done.Appended(token, at, err)
-}
-
 // Append writes m with a QoS of at least 1, because the embedded log does not store QoS 0 messages.
 // It saves the original QoS in an extra byte at the end of Message.Forward.
 func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token uint64) {
@@ -68,7 +53,14 @@ func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token 
 	inner.Forward = append(slices.Clone(m.Forward), m.QoS)
 	var completion store.Completion
 	if done != nil {
-		completion = queueCompletion{i, m.QoS, done}
+		qos := m.QoS
+		completion = store.CompletionFunc(func(at store.Position, err error) {
+			at.Queue = queueOf(i)
+			if qos == 0 {
+				at = store.Position{Offset: -1}
+			}
+			done.Appended(token, at, err)
+		})
 	}
 	if m.Client == "" {
 		s.logs[i].Append(&inner, completion, token)
@@ -89,18 +81,18 @@ func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token 
 func (s *multiQueueStore) appendQoS2(m *store.Message, log store.Store, inner *store.Message) (store.Position, error) {
 	before := store.Change{Kind: store.Receive, Client: m.Client, Intent: store.Intent{PacketID: m.PacketID}}
 	after := store.Change{Kind: store.Fulfilled, Client: m.Client, PacketID: m.PacketID}
-	w := make(replies, 1)
+	w := store.NewWaiter()
 	s.Change(&before, w, 0)
-	if a := <-w; a.err != nil {
-		return a.at, a.err
+	if a := <-w; a.Err != nil {
+		return a.At, a.Err
 	}
 	log.Append(inner, w, 0)
 	a := <-w
-	if a.err != nil {
-		return a.at, a.err
+	if a.Err != nil {
+		return a.At, a.Err
 	}
 	s.Change(&after, w, 0)
-	return a.at, (<-w).err
+	return a.At, w.Wait()
 }
 
 // appendWill appends inner, the stored form of the will m, to log and then removes the will. It
@@ -109,11 +101,11 @@ func (s *multiQueueStore) appendWill(m *store.Message, log store.Store, inner *s
 	if exists, err := s.hasWill(m); err != nil || !exists {
 		return at, err
 	}
-	w := make(replies, 1)
+	w := store.NewWaiter()
 	if !m.Withdrawn {
 		log.Append(inner, w, 0)
 		a := <-w
-		at, err = a.at, a.err
+		at, err = a.At, a.Err
 		if err != nil {
 			return at, err
 		}
@@ -121,7 +113,7 @@ func (s *multiQueueStore) appendWill(m *store.Message, log store.Store, inner *s
 	withdrawal := *m
 	withdrawal.Withdrawn = true
 	s.Store.Append(&withdrawal, w, 0)
-	return at, (<-w).err
+	return at, w.Wait()
 }
 
 func (s *multiQueueStore) hasWill(m *store.Message) (bool, error) {
@@ -314,11 +306,11 @@ func multiQueueBackend(sessionLog storetest.Backend, places []storetest.Backend)
 
 // appendUnrelated appends messages that do not belong to the test case.
 func appendUnrelated(log store.Store) error {
-	w := make(replies, 1)
+	w := store.NewWaiter()
 	for _, name := range []string{"a/b", "cases/t", "t"} {
 		log.Append(&store.Message{Topic: name, QoS: 1, Payload: []byte("from another writer"), Forward: []byte{1}}, w, 0)
-		if a := <-w; a.err != nil {
-			return a.err
+		if a := <-w; a.Err != nil {
+			return a.Err
 		}
 	}
 	return nil

@@ -118,9 +118,9 @@ func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
 	dir := t.TempDir()
 	s := openSample(t, "testdata/format2", dir)
 	appendAndListVersions := func(by store.Publisher) (versions []byte) {
-		done := make(appendResult, 1)
+		done := store.NewWaiter()
 		s.Append(&store.Message{Topic: "t", QoS: 1, Publisher: by}, done, 0)
-		testutil.Must(t, <-done)
+		testutil.Must(t, done.Wait())
 		segments, err := filepath.Glob(filepath.Join(dir, local.LogDir, "*.log"))
 		testutil.Must(t, err)
 		for _, path := range segments {
@@ -136,10 +136,6 @@ func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
 		t.Errorf("the segments have the versions %v before the first publisher, and %v afterward", before, after)
 	}
 }
-
-type appendResult chan error
-
-func (r appendResult) Appended(_ uint64, _ store.Position, err error) { r <- err }
 
 // openSample opens a copy of a sample in dir.
 func openSample(t *testing.T, sample, dir string) *local.Store {

@@ -35,19 +35,15 @@ func newRetainedFixture(t *testing.T, o local.Options) *retainedFixture {
 	return &retainedFixture{t, s, clock}
 }
 
-type done struct{ err chan error }
-
-func (d done) Appended(_ uint64, _ store.Position, err error) { d.err <- err }
-
 // retain publishes a retained message, or returns the error of RoomToRetain.
 func (r *retainedFixture) retain(topic, payload string, qos byte) error {
-	d := done{make(chan error, 1)}
+	d := store.NewWaiter()
 	m := &store.Message{Topic: topic, Payload: []byte(payload), QoS: qos, Retain: true}
 	if err := r.RoomToRetain(m); err != nil {
 		return err
 	}
 	r.Append(m, d, 0)
-	return <-d.err
+	return d.Wait()
 }
 
 func (r *retainedFixture) must(topic, payload string) {
@@ -161,9 +157,9 @@ func TestRetainedOutlivesItsSegment(t *testing.T) {
 	at := recs[0].Position
 	deadline := time.Now().Add(20 * time.Second)
 	for dropped := false; !dropped; {
-		d := done{make(chan error, 1)}
+		d := store.NewWaiter()
 		r.Append(&store.Message{Topic: "x", Payload: make([]byte, 500), QoS: 1}, d, 0)
-		if err := <-d.err; err != nil || time.Now().After(deadline) {
+		if err := d.Wait(); err != nil || time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 		_, _, missed, err := r.Read(store.Position{}, nil, 100)

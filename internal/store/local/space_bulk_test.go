@@ -86,9 +86,9 @@ func TestViewDoesNotFillTheDisk(t *testing.T) {
 		},
 		"delayed": {
 			func(d *device, i int) error {
-				done := make(result, 1)
+				done := store.NewWaiter()
 				d.Delay(&store.Delayed{Message: store.Message{Topic: "t", QoS: 1, Payload: noise()}, Due: int64(i * 7919 % 1000)}, done, 0)
-				return <-done
+				return done.Wait()
 			},
 			func(d *device, _ int) error {
 				var first *store.Delayed

@@ -117,10 +117,6 @@ func (d *device) acknowledge(client string, upTo int64) {
 	testutil.Must(d.T, change(d.Store, &c))
 }
 
-type result chan error
-
-func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
-
 func TestDefaultsFollowTheDisk(t *testing.T) {
 	for size, want := range map[int64]int64{8 << 20: 2 << 20, 64 << 20: 8 << 20, 200 << 20: 25 << 20, 1 << 40: 256 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -243,13 +239,13 @@ func TestDeliveriesContinueWhileProgressIsAwaited(t *testing.T) {
 		d.send("t", 30)
 		d.fillByOthers()
 		d.pass(time.Second)
-		done := make(result, 1)
+		done := store.NewWaiter()
 		go d.Change(&store.Change{Kind: store.Send2, Client: "online", Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}, done, 0)
 		synctest.Wait()
 		if len(done) == 0 {
 			d.Error("the start of a QoS 2 delivery is waiting")
 		}
-		testutil.Must(d.T, <-done)
+		testutil.Must(d.T, done.Wait())
 	})
 }
 

@@ -31,15 +31,11 @@ func openStats(t *testing.T, o local.Options) *local.Store {
 	return s
 }
 
-type errCompletion chan error
-
-func (a errCompletion) Appended(_ uint64, _ store.Position, err error) { a <- err }
-
 // appendOne appends a message of n bytes and waits for the result.
 func appendOne(s *local.Store, n int) error {
-	done := make(errCompletion, 1)
+	done := store.NewWaiter()
 	s.Append(&store.Message{Topic: "t", QoS: 1, Payload: make([]byte, n)}, done, 0)
-	return <-done
+	return done.Wait()
 }
 
 // Sequential appends are counted individually as batches, syncs, records and bytes. The log size

@@ -36,7 +36,7 @@ func TestIndexEqualsScan(t *testing.T) {
 			}
 			s := open()
 			defer func() { testutil.Must(t, s.Close()) }()
-			w := make(replies, 1000)
+			w := make(store.Waiter, 1000)
 			const sleeper = "+/3/cmd"
 			for _, c := range []store.Change{
 				{Kind: store.Connect, Expiry: 1 << 30},
@@ -45,7 +45,7 @@ func TestIndexEqualsScan(t *testing.T) {
 			} {
 				c.Client = "sleeper"
 				s.Change(&c, w, 0)
-				testutil.Must(t, (<-w).err)
+				testutil.Must(t, w.Wait())
 			}
 			testutil.Must(t, s.Close())
 			s = open()
@@ -79,7 +79,7 @@ func TestIndexEqualsScan(t *testing.T) {
 					s.Append(&store.Message{Topic: name, QoS: 1, Payload: make([]byte, rng.IntN(40))}, w, 0)
 				}
 				for range n {
-					testutil.Must(t, (<-w).err)
+					testutil.Must(t, w.Wait())
 				}
 				filter := fmt.Sprintf([]string{"a/%d/cmd", "+/%d/cmd", "b/%d/#", "+/%d/+"}[rng.IntN(4)], 2+rng.IntN(3))
 				from := rng.Int64N(s.Next(0)) * rng.Int64N(2)

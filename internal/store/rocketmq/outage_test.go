@@ -77,7 +77,7 @@ func publishOn(s *Store, publishers int) *publisherLoad {
 	l := &publisherLoad{stop: make(chan struct{})}
 	for p := range publishers {
 		l.wg.Go(func() {
-			w := make(errChan, 1)
+			w := store.NewWaiter()
 			pace := time.NewTicker(publishInterval)
 			defer pace.Stop()
 			for n := 0; ; n++ {
@@ -88,7 +88,7 @@ func publishOn(s *Store, publishers int) *publisherLoad {
 				}
 				m := &store.Message{Topic: fmt.Sprint("out/", p), Payload: []byte(fmt.Sprint(n)), QoS: 1}
 				s.Append(m, w, 0)
-				if <-w == nil {
+				if w.Wait() == nil {
 					l.mu.Lock()
 					l.stored = append(l.stored, m.Topic+" "+string(m.Payload))
 					l.mu.Unlock()

@@ -167,11 +167,6 @@ func perRequest(b *testing.B, s *Store, run func()) {
 	b.ReportMetric(float64(s.stats.Appended.Load()-appended)/float64(s.stats.Sends.Load()-sends), "messages/request")
 }
 
-// errChan is a store.Completion that sends each result to the channel.
-type errChan chan error
-
-func (w errChan) Appended(_ uint64, _ store.Position, err error) { w <- err }
-
 // appendSync is like appendAll, but each publisher waits for every result.
 func appendSync(b *testing.B, s *Store, publishers int) {
 	b.Helper()
@@ -181,10 +176,10 @@ func appendSync(b *testing.B, s *Store, publishers int) {
 	for p := range publishers {
 		wg.Go(func() {
 			m := store.Message{Topic: fmt.Sprint("t/", p), Payload: payload, QoS: 1}
-			w := make(errChan, 1)
+			w := store.NewWaiter()
 			for range b.N/publishers + 1 {
 				s.Append(&m, w, 0)
-				if err := <-w; err != nil {
+				if err := w.Wait(); err != nil {
 					b.Error(err)
 					return
 				}

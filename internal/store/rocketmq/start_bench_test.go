@@ -53,7 +53,7 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 				return
 			}
 			at := []store.Position{{Queue: 7, Offset: int64(i)}, {Queue: 8, Offset: int64(i)}}
-			done := make(errChan, 2)
+			done := make(store.Waiter, 2)
 			s.Change(&store.Change{
 				Kind: store.Subscribe, Client: client,
 				Subscription: store.Subscription{Filter: "devices/" + client + "/#", QoS: 1, Start: at},
@@ -61,7 +61,7 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 			s.Change(&store.Change{Kind: store.Detach, Client: client, Expiry: 7 * 86400, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at},
 				done, 0)
 			for range 2 {
-				if err := <-done; err != nil {
+				if err := done.Wait(); err != nil {
 					b.Error(err)
 				}
 			}

@@ -29,26 +29,19 @@ func isShare(key string) bool {
 
 func simFilter(group int) string { return fmt.Sprint("$share/g/", group) }
 
-// simReported is the completion of a report.
-type simReported struct {
-	n  *simNode
-	sh *simShare
-	by *Core
-}
-
-// Appended implements store.Completion.
-func (r simReported) Appended(_ uint64, _ store.Position, err error) {
-	if !r.n.up || r.n.c != r.by {
+// onReported is the completion of a report.
+func (n *simNode) onReported(sh *simShare, by *Core, err error) {
+	if !n.up || n.c != by {
 		return // the process has ended
 	}
-	if !r.sh.pending {
-		r.n.s.failf("node %d: a report completed twice", r.n.slot)
+	if !sh.pending {
+		n.s.failf("node %d: a report completed twice", n.slot)
 	}
-	r.sh.pending = false
+	sh.pending = false
 	if err == nil {
-		r.sh.report = nil
+		sh.report = nil
 	} else if !errors.Is(err, store.ErrTakenOver) && !errors.Is(err, store.ErrUnavailable) {
-		r.n.s.failf("node %d: a report failed: %v", r.n.slot, err)
+		n.s.failf("node %d: a report failed: %v", n.slot, err)
 	}
 }
 
@@ -103,7 +96,8 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 	}
 	unstable := known.Generation != 0 && (known.Members != sh.members || known.Give|known.Take != 0)
 	sh.pending = true
-	n.c.Report(sh.report, simReported{n, sh, n.c}, 0)
+	by := n.c
+	by.Report(sh.report, store.ErrorFunc(func(err error) { n.onReported(sh, by, err) }), 0)
 	return unstable
 }
 

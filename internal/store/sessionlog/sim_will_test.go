@@ -279,15 +279,11 @@ func (x *simSending) giveUp() {
 
 // markSent records in the session log that the will message has been stored.
 func (x *simSending) markSent() {
-	x.n.c.WillSent(x.will.client.name, uint64(x.will.id), simSentWill{x})
+	x.n.c.WillSent(x.will.client.name, uint64(x.will.id), store.ErrorFunc(x.onMarkedSent))
 }
 
-// simSentWill is the completion of a WillSent call.
-type simSentWill struct{ x *simSending }
-
-// Appended implements store.Completion.
-func (o simSentWill) Appended(_ uint64, _ store.Position, err error) {
-	x := o.x
+// onMarkedSent is the completion of a WillSent call.
+func (x *simSending) onMarkedSent(err error) {
 	if !x.n.up || x.n.c != x.by {
 		return // the process has ended
 	}
@@ -354,8 +350,3 @@ func (s *sim) sendAllWills() {
 	}
 	s.drain()
 }
-
-var (
-	_ store.Completion = (*simSending)(nil)
-	_ store.Completion = simSentWill{}
-)

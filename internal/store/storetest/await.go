@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// waiter is a store.Completion for waiting on one write at a time.
-type waiter struct{ done chan result }
+// waiter adds a timeout to store.Waiter.
+type waiter struct{ store.Waiter }
 
 type result struct {
 	token uint64
@@ -20,12 +20,7 @@ type result struct {
 	err   error
 }
 
-func newWaiter() *waiter { return &waiter{done: make(chan result, 16)} }
-
-// Appended implements store.Completion.
-func (w *waiter) Appended(token uint64, at store.Position, err error) {
-	w.done <- result{token, at, err}
-}
+func newWaiter() *waiter { return &waiter{make(store.Waiter, 16)} }
 
 func (w *waiter) wait(t *testing.T) (store.Position, error) {
 	t.Helper()
@@ -43,8 +38,8 @@ var errTimeout = errors.New("an append never completed")
 // so any goroutine can call it.
 func (w *waiter) await() (store.Position, error) {
 	select {
-	case a := <-w.done:
-		return a.at, a.err
+	case a := <-w.Waiter:
+		return a.At, a.Err
 	case <-time.After(timeout):
 		return store.Position{}, errTimeout
 	}

@@ -81,20 +81,16 @@ func (n *node) crash() {
 	_ = n.CloseWithin(0)
 }
 
-type result chan error
-
-func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
-
 func (n *node) change(c store.Change) error {
-	done := make(result, 1)
+	done := store.NewWaiter()
 	n.Change(&c, done, 0)
-	return <-done
+	return done.Wait()
 }
 
 func (n *node) publish(m store.Message) error {
-	done := make(result, 1)
+	done := store.NewWaiter()
 	n.Append(&m, done, 0)
-	return <-done
+	return done.Wait()
 }
 
 // subscribe leaves an offline session with one subscription.

@@ -154,12 +154,12 @@ func TestFrozenMoveRevivesNothing(t *testing.T) {
 func TestFrozenPublishRevivesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a")
-		n, done := w.startFreezable(), make(result, 1)
+		n, done := w.startFreezable(), store.NewWaiter()
 		n.freezeAtNextRecord()
 		n.Append(&store.Message{Topic: "t/deleted0", Payload: []byte("late"), QoS: 1, Retain: true}, done, 0)
 		n.pause()
 
-		if err := <-done; !errors.Is(err, store.ErrUnavailable) || n.Stats().NotRetained.Load() != 1 {
+		if err := done.Wait(); !errors.Is(err, store.ErrUnavailable) || n.Stats().NotRetained.Load() != 1 {
 			t.Errorf("the publish completed with %v, want a refusal that is counted", err)
 		}
 	})

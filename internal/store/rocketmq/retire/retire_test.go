@@ -75,9 +75,9 @@ func TestWaitersAreNamed(t *testing.T) {
 		}
 		testutil.Must(t, other.subscribe("unacknowledged", "t/idle", store.Inflight{PacketID: 1, QoS: 1, At: onB(0)}))
 		report := func(members int) {
-			done := make(result, 1)
+			done := store.NewWaiter()
 			other.Report(&store.ShareReport{Filter: "$share/g/t/#", Members: members, Start: []store.Position{onB(0)}}, done, 0)
-			testutil.Must(t, <-done)
+			testutil.Must(t, done.Wait())
 		}
 		report(1)
 		for _, m := range []store.Message{
@@ -189,7 +189,7 @@ func TestRecordAfterSealIsWrittenAgain(t *testing.T) {
 		bans.Merge("b", []byte(note), time.Now().UnixMilli())
 		n := w.start(func(o *rocketmq.Options) { o.Bans = bans })
 		w.Add("c")
-		sealed, acked := make(chan struct{}), make(result, 1)
+		sealed, acked := make(chan struct{}), make(chan error, 1)
 		w.On(func(b *broker, r *remotingtest.Request) bool {
 			if r.Fields["b"] != "MQTT_SYS_RETAINED" || hasTag(r, "MQTT_SYS_SEAL") {
 				return false
