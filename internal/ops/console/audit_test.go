@@ -2,9 +2,7 @@ package console_test
 
 import (
 	"net/url"
-	"os"
-	"path/filepath"
-	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -12,20 +10,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// findForms returns the paths that take a POST. It reads the source, because a ServeMux cannot list
-// its patterns.
+// findForms returns the paths that take a POST, including those that exist only in a cluster.
 func findForms(t *testing.T) (paths []string) {
 	t.Helper()
-	registration := regexp.MustCompile(`(?:handleAction\("|handleDestructive\("|\("POST )(/[^"]*)"`)
-	files, err := filepath.Glob("*.go")
-	testutil.Must(t, err)
-	for _, name := range files {
-		source, err := os.ReadFile(name)
-		testutil.Must(t, err)
-		for _, m := range registration.FindAllStringSubmatch(string(source), -1) {
-			if m[1] != "/login" && m[1] != "/logout" {
-				paths = append(paths, m[1])
-			}
+	for _, route := range openWith(t, false, clustered).routes {
+		if path, ok := strings.CutPrefix(route, "POST "); ok && path != "/login" && path != "/logout" {
+			paths = append(paths, path)
 		}
 	}
 	return paths

@@ -43,21 +43,22 @@ type Options struct {
 type Console struct {
 	Options
 	mux          *http.ServeMux
+	routes       []string         // the patterns in mux, which cannot list them
 	throttledLog *throttle.Logger // for what every refresh of a page would log again
 }
 
 // New returns the console for a running node.
 func New(o Options) *Console {
 	c := &Console{Options: o, mux: http.NewServeMux(), throttledLog: throttle.New(o.Log, time.Minute, time.Now)}
-	c.mux.Handle("GET /static/", static())
+	c.register("GET /static/", static().ServeHTTP)
 	c.handleView("/{$}", c.overview)
 	c.handleView("/clients", c.clients)
 	c.handleView("/client", c.device)
 	c.handleView("/connect", c.connect)
-	c.mux.HandleFunc("GET /connect/ca.crt", c.downloadCA)
+	c.register("GET /connect/ca.crt", c.downloadCA)
 	c.handleView("/groups", c.groups)
 	c.handleView("/topics", c.topics)
-	c.mux.HandleFunc("GET /payload", c.downloadPayload)
+	c.register("GET /payload", c.downloadPayload)
 	c.handleView("/activity", c.activity)
 	c.handleUsers()
 	c.handleView("/bans", c.bans)
@@ -73,7 +74,7 @@ func New(o Options) *Console {
 	c.handleView("/why", c.why)
 	c.handleView("/follow", c.traces)
 	c.handleView("/try", c.try)
-	c.mux.HandleFunc("GET /mqtt", c.connectTestClient)
+	c.register("GET /mqtt", c.connectTestClient)
 	c.handleAction("/publish", c.publish)
 	c.handleAction("/follow", c.startTrace)
 	c.handleAction("/follow/end", c.stopTrace)
@@ -85,10 +86,10 @@ func New(o Options) *Console {
 	c.handleDestructive("/bridges/discard", c.confirmDiscard, c.discardSetAside)
 	c.handleDestructive("/delayed/cancel", c.confirmCancel, c.cancelDelayed)
 	c.handleDestructive("/retained/clear", c.confirmClear, c.clearRetained)
-	c.mux.HandleFunc("GET /login", c.showLogin)
-	c.mux.HandleFunc("POST /login", c.logIn)
-	c.mux.HandleFunc("POST /logout", c.logOut)
-	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	c.register("GET /login", c.showLogin)
+	c.register("POST /login", c.logIn)
+	c.register("POST /logout", c.logOut)
+	c.register("/", func(w http.ResponseWriter, r *http.Request) {
 		c.fail(w, r, &admin.Error{Kind: admin.NotFound, Title: "Page not found", Detail: r.URL.Path})
 	})
 	return c
@@ -118,12 +119,18 @@ const searchTime = 50 * time.Millisecond
 // view handles a request. It returns the page to render.
 type view func(r *http.Request) (page, error)
 
+// register adds a route and records it, so that the tests of roles and auditing cover every route.
+func (c *Console) register(pattern string, f http.HandlerFunc) {
+	c.routes = append(c.routes, pattern)
+	c.mux.Handle(pattern, f)
+}
+
 // handleView registers a page that requires the View right.
 func (c *Console) handleView(path string, f view) { c.handle("GET "+path, operator.View, f) }
 
 // handle registers a page or a form handler that requires the given right.
 func (c *Console) handle(pattern string, right operator.Right, f view) {
-	c.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+	c.register(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if !c.allow(w, r, right) {
 			return
 		}

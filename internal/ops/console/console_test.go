@@ -28,6 +28,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/console"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -41,6 +42,7 @@ type browser struct {
 	node   *admintest.Node
 	url    string
 	access *api.AccessControl
+	routes []string
 	http.Client
 }
 
@@ -55,6 +57,12 @@ func open(t *testing.T, login bool) *browser {
 func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 	t.Helper()
 	return openNode(t, login, admintest.Options{Admin: change})
+}
+
+// clustered makes the node a member of a cluster, whose console has every route.
+func clustered(o *admin.Options) {
+	o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
+	o.PeerID = func() uint64 { return 1 }
 }
 
 // openNode is like open for a node with any options.
@@ -81,10 +89,12 @@ func openNode(t *testing.T, login bool, o admintest.Options) *browser {
 	access := api.NewAccessControl(accounts)
 	b.access = access
 	server := api.NewServer(access, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
-	server.Use(console.New(console.Options{
+	c := console.New(console.Options{
 		Admin: b.node.Admin(), Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
 		DescribeKey: func(key string) string { return map[string]string{"mqttPort": "Port for MQTT over TCP."}[key] },
-	}))
+	})
+	b.routes = c.Routes()
+	server.Use(c)
 	addr, err := server.Listen(listen.WithOpener(t.Context(), memnet.Opener(t)), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -6,9 +6,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // roundRobin is a load balancer that sends each request to the next console.
@@ -30,10 +27,6 @@ func (l *roundRobin) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestLoginWithoutAffinity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const hint = "session affinity"
-		clustered := func(o *admin.Options) {
-			o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
-			o.PeerID = func() uint64 { return 1 }
-		}
 		first, second := openWith(t, true, clustered), openWith(t, true, clustered)
 		b := *first
 		b.Transport = &roundRobin{consoles: []*browser{first, second}}

@@ -18,7 +18,7 @@ func (c *Console) handleUsers() {
 	c.handle("GET /users/set", operator.Provision, c.confirmSetUser)
 	c.handle("POST /users/set", operator.Provision, c.setUser)
 	c.handle("GET /users/import", operator.Provision, c.askForUsersFile)
-	c.mux.HandleFunc("POST /users/import", c.importUsers)
+	c.register("POST /users/import", c.importUsers)
 	c.handle("GET /users/end-old", operator.Provision, c.confirmEndOld)
 	c.handle("POST /users/end-old", operator.Provision, c.endOld)
 	c.handle("GET /users/delete", operator.Provision, c.confirmDeleteUser)

@@ -4,12 +4,13 @@ import (
 	"html"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -57,31 +58,32 @@ func TestUserFormsWorkOnce(t *testing.T) {
 }
 
 func TestProvisionerSeesOnlyUsers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := open(t, true)
-		_, at, page := b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}, "to": {"/clients"}})
-		if _, home, _ := b.get("/"); at != "/users" || home != "/users" {
-			t.Errorf("the login leads to %s, and the start page to %s", at, home)
-		}
-		// The routes come from the source, so that a new page is covered too.
-		source, err := os.ReadFile("console.go")
-		testutil.Must(t, err)
-		routes := regexp.MustCompile(`(?i)\.handle(\w*)\("(GET |POST )?(/[a-z/.]+)"`).FindAllStringSubmatch(string(source), -1)
-		if len(routes) < 25 {
-			t.Fatalf("found only %d routes", len(routes))
-		}
-		for _, route := range routes {
-			path := route[3]
-			if path == "/static/" || path == "/login" || path == "/logout" {
-				continue
+	// The login check below covers the start page, and "/" only reports that a page is missing.
+	allowed := regexp.MustCompile(`^/(|\{\$\}|static/|login|logout|docs/.*|users|users/.*)$`)
+	for name, change := range map[string]func(*admin.Options){"standalone": nil, "clustered": clustered} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			b := openWith(t, true, change)
+			_, at, page := b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}, "to": {"/clients"}})
+			if _, home, _ := b.get("/"); at != "/users" || home != "/users" {
+				t.Errorf("the login leads to %s, and the start page to %s", at, home)
 			}
-			got, _, _ := b.get(path)
-			posted, _, _ := b.post(path, nil)
-			if min(got, posted) != http.StatusForbidden || max(got, posted) > http.StatusNotFound || strings.Contains(page, `"`+path+`"`) {
-				t.Errorf("%s is linked or allowed: GET %d, POST %d", path, got, posted)
+			if len(b.routes) < 25 || slices.Contains(b.routes, "GET /nodes") != (change != nil) {
+				t.Fatalf("the routes are %q", b.routes)
 			}
-		}
-	})
+			for _, route := range b.routes {
+				path := route[strings.IndexByte(route, ' ')+1:]
+				if allowed.MatchString(path) {
+					continue
+				}
+				got, _, _ := b.get(path)
+				posted, _, _ := b.post(path, nil)
+				isLinked := strings.Contains(page, `"`+path+`"`)
+				if min(got, posted) != http.StatusForbidden || max(got, posted) > http.StatusNotFound || isLinked {
+					t.Errorf("%s is linked or allowed: GET %d, POST %d", path, got, posted)
+				}
+			}
+		})
+	}
 }
 
 func TestViewerCannotChangeUsers(t *testing.T) {
