@@ -37,9 +37,8 @@ test-all: ## adds the race detector, mosquitto and a real RocketMQ, and installs
 test-long: ## runs all other tests, or one area of them: make test-long AREA=cluster
 	@tests/run long $(AREA)
 
-stress: ## repeats the tests in the changed files for STRESSTIME, to find flaky ones
-	@go build -o tests/.bin/ ./tests/stress
-	@exec tests/.bin/stress -time '$(STRESSTIME)' -base '$(BASE)' -build '$(TESTFLAGS)' $(FILES)
+stress: ## repeats the tests of the changed test files for STRESSTIME, to find flaky ones
+	@STRESSTIME='$(STRESSTIME)' BASE='$(BASE)' tests/stress $(FILES)
 
 search: ## looks for bugs with new seeds, in all areas or in one: make search AREA=model
 	@tests/run search $(AREA)
