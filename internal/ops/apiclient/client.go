@@ -14,8 +14,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 )
@@ -135,12 +137,35 @@ func (c *Client) PostWithQuery(ctx context.Context, path string, query url.Value
 	if err != nil {
 		return err
 	}
-	// Marshal writes this escape only in place of an invalid byte. The request would then concern
-	// another topic, client or user than the one that was named.
-	if bytes.Contains(bytes.ReplaceAll(text, []byte(`\\`), nil), []byte(`\ufffd`)) {
+	// Marshal replaces an invalid byte with U+FFFD. The request would then concern another topic,
+	// client or user than the one that was named.
+	if hasInvalidText(reflect.ValueOf(body)) {
 		return errors.New("an argument is not valid UTF-8; only a payload may contain arbitrary bytes")
 	}
 	return c.call(ctx, c.Timeout, http.MethodPost, path, query, bytes.NewReader(text), out)
+}
+
+// hasInvalidText reports whether any string in v is not valid UTF-8.
+func hasInvalidText(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.String:
+		return !utf8.ValidString(v.String())
+	case reflect.Pointer, reflect.Interface:
+		return hasInvalidText(v.Elem())
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			if hasInvalidText(field) {
+				return true
+			}
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for key, element := range v.Seq2() {
+			if hasInvalidText(key) || hasInvalidText(element) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // AllowDeletion gives all later requests as much time as a DELETE request.

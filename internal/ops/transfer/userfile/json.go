@@ -16,7 +16,7 @@ import (
 type jsonRows struct {
 	in      io.Reader
 	decoder *json.Decoder
-	isArray bool
+	inArray bool // the array of users has not been closed yet
 	ignore  func(string)
 	entries int32
 	room    int         // how many more bytes the decoder may read for this entry
@@ -26,7 +26,7 @@ type jsonRows struct {
 }
 
 func newJSONRows(in io.Reader, isArray bool, ignore func(string)) *jsonRows {
-	j := &jsonRows{in: in, isArray: isArray, ignore: ignore, room: maxRow}
+	j := &jsonRows{in: in, inArray: isArray, ignore: ignore, room: maxRow}
 	j.decoder = json.NewDecoder(j)
 	j.decoder.UseNumber() // no number is too large to be skipped
 	if isArray {
@@ -53,6 +53,12 @@ func (j *jsonRows) Read(p []byte) (int, error) {
 	n, err := j.in.Read(p[:min(len(p), maxAhead)])
 	j.room -= n
 	_, _ = j.lines.Write(p[:n])
+
+	// Since Go 1.27, the decoder reports an array that ends early as a syntax error. It passes the
+	// reader's own errors on in every version.
+	if j.inArray && errors.Is(err, io.EOF) {
+		err = io.ErrUnexpectedEOF
+	}
 	return n, err
 }
 
@@ -84,10 +90,11 @@ func (j *jsonRows) readEntry(read func(entry []byte) (User, error)) (row, error)
 
 // readEnd returns io.EOF if the file ends properly.
 func (j *jsonRows) readEnd() error {
-	if j.isArray {
+	if j.inArray {
 		if _, err := j.decoder.Token(); err != nil {
 			return j.explain(err)
 		}
+		j.inArray = false
 	}
 	_, err := j.decoder.Token()
 	switch {

@@ -15,20 +15,19 @@ const maxDepth = 100
 // users. It skips the other fields without keeping them in memory.
 type listRows struct {
 	*jsonRows
-	lists  []string
-	read   func(entry []byte) (User, error)
-	inList bool
-	depth  int
+	lists []string
+	read  func(entry []byte) (User, error)
+	depth int
 }
 
 func (l *listRows) next() (row, error) {
 	for {
 		l.room = maxRow
-		if l.inList && l.decoder.More() {
+		if l.inArray && l.decoder.More() {
 			l.entries++
 			return l.readEntry(l.read)
 		}
-		l.inList = false
+		l.inArray = false
 		if err := l.advance(); err != nil {
 			return row{}, err
 		}
@@ -57,7 +56,7 @@ func (l *listRows) advance() error {
 		case l.depth > maxDepth:
 			return invalid("line %d: the JSON is nested too deeply", l.position(nil).line)
 		case l.depth == 2 && token == json.Delim('[') && slices.Contains(l.lists, name):
-			l.inList = true
+			l.inArray = true
 			return nil
 		}
 		previous = token

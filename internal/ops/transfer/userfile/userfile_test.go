@@ -163,6 +163,24 @@ func TestInvalidFiles(t *testing.T) {
 	}
 }
 
+func TestJSONIsTruncatedAtEveryByte(t *testing.T) {
+	const entry = `{"username": "a", "password": "\u00fc", "disabled": true, "n": -1.5e3}`
+	second := strings.Replace(entry, `"a"`, `"b"`, 1)
+
+	// The key is the part from which the format is recognized.
+	for start, rest := range map[string]string{
+		"[" + entry:    " ,\n" + second + "\n]",
+		entry + "\n{":  second[1:],
+		`{"clients":[`: entry + ", " + second + ` ], "roles": [{}] }`,
+	} {
+		for n := range len(rest) {
+			if _, err := read(start + rest[:n]); !errors.Is(err, userfile.ErrInvalid) || !strings.Contains(err.Error(), "truncated") {
+				t.Errorf("%q: %v", start+rest[:n], err)
+			}
+		}
+	}
+}
+
 func TestRowsAreLimited(t *testing.T) {
 	for start, filler := range map[string]string{"": "x", plain: ",", plain + `a,"`: "\n", `[{"a":"`: "x", `[{}`: " "} {
 		in := strings.NewReader(start + strings.Repeat(filler, 1<<20))
