@@ -19,13 +19,20 @@ PORT             ?= 1884
 # The release has no cgo, and neither do the tests: with it, Pebble would use another allocator and
 # another zstd. Only the race detector needs cgo.
 CGO_ENABLED := $(if $(filter -race,$(TESTFLAGS)),1,0)
+GOFLAGS     := $(shell tests/goflags)
 
-export TESTFLAGS WITHOUT SEARCHMINUTES CGO_ENABLED
+export TESTFLAGS WITHOUT SEARCHMINUTES CGO_ENABLED GOFLAGS
 
-.PHONY: build test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-fleet capacity microbench pgo dist dist-test clean
+.PHONY: build rocketmqtt run test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-fleet capacity microbench pgo dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
+
+rocketmqtt: ## builds ./rocketmqtt, from the same compiled packages as the tests
+	go build -buildvcs=false -ldflags=-w -o $@ ./cmd/rocketmqtt
+
+run: rocketmqtt ## builds ./rocketmqtt, and runs the broker until Ctrl-C
+	./rocketmqtt serve
 
 # go vet is disabled because "make lint" runs it.
 test: ## runs the tests that need only Go, and prints the slowest ones
@@ -126,4 +133,4 @@ dist-test: dist ## installs, upgrades, runs and removes the packages in dist/
 	tests/dist/run
 
 clean:
-	rm -rf bin/rocketmqtt dist .tools tests/.bin tests/e2e/.tools
+	rm -rf rocketmqtt bin/rocketmqtt dist .tools tests/.bin tests/e2e/.tools

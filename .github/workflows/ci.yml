@@ -29,6 +29,20 @@ jobs:
         env:
           IMPOSSIBLE: sandbox # the job does not run as root; see tests/dist/allowed
 
+  newest:
+    name: make test-all with the newest Go
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    env:
+      ALLOW_UPGRADES: "1"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+      - run: make test-all
+
   long:
     name: make test-long AREA=${{ matrix.area }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -13,13 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 func TestReadmeCluster(t *testing.T) {
@@ -85,7 +83,6 @@ func withWill(p *mqtt.Connect) {
 // readmeCluster is a run of "make cluster" with reserved ports and its own temporary directory.
 type readmeCluster struct {
 	*shell
-	t         *testing.T
 	firstPort int
 	dir       string
 }
@@ -98,21 +95,11 @@ func startReadmeCluster(t *testing.T, marker string) *readmeCluster {
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, os.RemoveAll(dir)) })
 	command := findIn(t, "README.md", codeBlock(marker))[0]
-	s := startShell(t, "exec "+command, fmt.Sprint("PORT=", ports.First), "TMPDIR="+dir, broker.BinaryEnv+"=")
-	return &readmeCluster{shell: s, t: t, firstPort: ports.First, dir: dir}
+	s := startShell(t, "exec "+command, fmt.Sprint("PORT=", ports.First), "TMPDIR="+dir)
+	return &readmeCluster{shell: s, firstPort: ports.First, dir: dir}
 }
 
 func (c *readmeCluster) addr(node int) string { return fmt.Sprint("127.0.0.1:", c.firstPort+node) }
-
-// await waits for output that matches the pattern. Its timeout allows for compiling the broker.
-func (c *readmeCluster) await(pattern string) {
-	c.t.Helper()
-	want := regexp.MustCompile(pattern)
-	testutil.Within(10*time.Minute, func() bool { return c.hasExited() || want.MatchString(c.String()) })
-	if !want.MatchString(c.String()) {
-		c.t.Fatalf("the output does not match %s", pattern)
-	}
-}
 
 // crossNodes runs the README's pub and sub commands, which the cluster must have printed too.
 func (c *readmeCluster) crossNodes() {
@@ -129,7 +116,6 @@ func (c *readmeCluster) crossNodes() {
 			c.t.Fatalf("the cluster did not print %q", line)
 		}
 	}
-	warmBuildCache(c.t)
 	client := startShell(c.t, commands)
 	testutil.Eventually(c.t, doc.printed, func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
 }
@@ -140,7 +126,7 @@ func (c *readmeCluster) operateFromOneNode() {
 	for _, step := range []struct{ command, want string }{
 		{"nodes", "node-2"}, {"clients show", "node-2"}, {"clients disconnect", "pump-7"},
 	} {
-		line := regexp.MustCompile(`go run \S+ ` + step.command + ` .*`).FindString(c.String())
+		line := regexp.MustCompile(`\./rocketmqtt ` + step.command + ` .*`).FindString(c.String())
 		testutil.Eventually(c.t, step.command+" prints "+step.want, func() bool {
 			cmd := exec.CommandContext(c.t.Context(), "sh", "-c", line)
 			cmd.Dir = repository

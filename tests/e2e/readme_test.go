@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -20,13 +21,9 @@ const repository = "../.."
 // shows. The test overrides the ports and the data directory through the environment.
 func TestReadme(t *testing.T) {
 	doc := readExample(t, "serve")
-	warmBuildCache(t)
-	env := []string{
-		"ROCKETMQTT_MQTT_PORT=" + porttest.Port(t), "ROCKETMQTT_MQTT_WS_PORT=" + porttest.Port(t), "ROCKETMQTT_EXPORTER_PORT=off",
-		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
-	}
+	env := quickStartEnv(t)
 	serve := startShell(t, doc.serve, env...)
-	testutil.Eventually(t, "msg=ready from "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
+	serve.await("msg=ready")
 	client := startShell(t, doc.client, env...)
 	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool {
 		return strings.Contains(client.String(), doc.printed+"\n")
@@ -34,6 +31,16 @@ func TestReadme(t *testing.T) {
 	serve.signal(syscall.SIGINT)
 	testutil.Eventually(t, "the broker's exit", serve.hasExited)
 	secureAsInReadme(t, env)
+}
+
+func quickStartEnv(t *testing.T) []string {
+	return []string{
+		"ROCKETMQTT_MQTT_PORT=" + porttest.Port(t), "ROCKETMQTT_MQTT_WS_PORT=" + porttest.Port(t), "ROCKETMQTT_EXPORTER_PORT=off",
+		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
+		// With the flag e, these override the Makefile. The build then reuses the packages of
+		// broker.Binary, also under a plain "go test".
+		"MAKEFLAGS=e", "CGO_ENABLED=0", "GOFLAGS=" + os.Getenv("GOFLAGS"),
+	}
 }
 
 // secureAsInReadme runs the commands for init, and reads the quick start's message with the CA file
@@ -45,17 +52,8 @@ func secureAsInReadme(t *testing.T, env []string) {
 	serve := startShell(t, script, env...)
 	testutil.Eventually(t, "msg=ready from "+script, func() bool { return strings.Contains(serve.String(), "msg=ready") })
 	login := regexp.MustCompile(`--cafile \S+ -u app -P \S+`).FindString(serve.String())
-	client := startShell(t, "go run ./cmd/rocketmqtt sub -h 127.0.0.1 -t 'hello/#' --from 1h -p "+port+" "+login, env...)
+	client := startShell(t, "./rocketmqtt sub -h 127.0.0.1 -t 'hello/#' --from 1h -p "+port+" "+login, env...)
 	testutil.Eventually(t, "the message over TLS", func() bool { return strings.Contains(client.String(), "first message\n") })
-}
-
-// warmBuildCache compiles what "go run" needs, which can take longer than a test waits for output.
-func warmBuildCache(t *testing.T) {
-	t.Helper()
-	build := exec.CommandContext(t.Context(), "go", "-C", repository, "run", "./cmd/rocketmqtt", "--version")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
 }
 
 // example is a command that starts a broker, the pub and sub commands after it, and their output.
@@ -85,6 +83,7 @@ func findIn(t *testing.T, file, pattern string) []string {
 // shell is a script that runs in its own process group.
 type shell struct {
 	testutil.LogBuffer
+	t      *testing.T
 	pid    int
 	exited chan struct{}
 }
@@ -92,7 +91,7 @@ type shell struct {
 // startShell runs script in the root of the repository until the test ends.
 func startShell(t *testing.T, script string, env ...string) *shell {
 	t.Helper()
-	s := &shell{exited: make(chan struct{})}
+	s := &shell{t: t, exited: make(chan struct{})}
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Dir, cmd.Env = repository, append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = s, s
@@ -116,6 +115,16 @@ func startShell(t *testing.T, script string, env ...string) *shell {
 		}
 	})
 	return s
+}
+
+// await waits for output that matches the pattern. Its timeout allows for compiling the broker.
+func (s *shell) await(pattern string) {
+	s.t.Helper()
+	want := regexp.MustCompile(pattern)
+	testutil.Within(10*time.Minute, func() bool { return s.hasExited() || want.MatchString(s.String()) })
+	if !want.MatchString(s.String()) {
+		s.t.Fatalf("the output does not match %s", pattern)
+	}
 }
 
 // signal signals the shell and its children, as a terminal does.

@@ -11,11 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
@@ -91,10 +91,18 @@ func checkPorts(first int) error {
 	return nil
 }
 
+// buildBroker builds ./rocketmqtt, which the printed commands use too, and returns its path.
+func buildBroker(ctx context.Context) (string, error) {
+	if out, err := exec.CommandContext(ctx, "make", "rocketmqtt").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the broker: %w\n%s", err, out)
+	}
+	return filepath.Abs("rocketmqtt")
+}
+
 // run returns when ctx is canceled or the cluster has failed.
 func run(ctx context.Context, o options) error {
 	fmt.Println("[1/4] Building rocketmqtt. The first build takes a few minutes.")
-	binary, err := broker.Binary()
+	binary, err := buildBroker(ctx)
 	if err != nil {
 		return err
 	}
@@ -158,8 +166,8 @@ func printInstructions(nodes []*node, namesrv, dir string) {
 
 In another terminal, publish on one node and receive on the other:
 
-  go run ./cmd/rocketmqtt pub -p %d -t hello/cluster -q 1 -m 'across the nodes'
-  go run ./cmd/rocketmqtt sub -p %d -t 'hello/#' -v --from 1h
+  ./rocketmqtt pub -p %d -t hello/cluster -q 1 -m 'across the nodes'
+  ./rocketmqtt sub -p %d -t 'hello/#' -v --from 1h
 `, namesrv, dir, nodes[0].mqttPort, nodes[1].mqttPort)
 
 	printOperatorCommands(nodes[0], nodes[1])
@@ -171,13 +179,13 @@ func printOperatorCommands(asked, other *node) {
 	fmt.Printf(`
 Either node answers for the whole cluster. Connect a device to %[2]s, and leave it running:
 
-  go run ./cmd/rocketmqtt sub -p %[3]d -i pump-7 -c -q 1 -t 'hello/#'
+  ./rocketmqtt sub -p %[3]d -i pump-7 -c -q 1 -t 'hello/#'
 
 Then open %[4]s/nodes, or ask %[1]s with these commands:
 
-  go run ./cmd/rocketmqtt nodes --console %[4]s
-  go run ./cmd/rocketmqtt clients show pump-7 --console %[4]s
-  go run ./cmd/rocketmqtt clients disconnect pump-7 --yes --console %[4]s
+  ./rocketmqtt nodes --console %[4]s
+  ./rocketmqtt clients show pump-7 --console %[4]s
+  ./rocketmqtt clients disconnect pump-7 --yes --console %[4]s
 
 To see %[2]s fail, run "kill -9 %[5]d", and list the nodes again after 10 s.
 `, asked.name, other.name, other.mqttPort, asked.consoleURL(), other.cmd.Process.Pid)

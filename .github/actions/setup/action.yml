@@ -6,7 +6,9 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version: "1.26.x" # go.mod would select 1.26.0, without the later fixes
+        # A change is checked with the oldest supported Go, and the nightly jobs use the newest one.
+        # go.mod would select 1.26.0, without the later fixes.
+        go-version: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && '1.26.x' || 'stable' }}
         check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: actions/setup-java@v4
