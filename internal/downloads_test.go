@@ -28,8 +28,13 @@ var download = regexp.MustCompile(strings.Join([]string{
 	`://rocketmqtt\.github\.io`,
 }, "|"))
 
-func findDownloads(text string) []string {
-	return download.FindAllString(strings.ReplaceAll(text, "\\\n", " "), -1)
+func findDownloads(text string) (found []string) {
+	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
+		if strings.Contains(line, "rocketmqtt") { // much faster than the expression
+			found = append(found, download.FindAllString(line, -1)...)
+		}
+	}
+	return found
 }
 
 // The project is not published, so such a command would fail, or fetch a stranger's code.

@@ -15,6 +15,9 @@ func TestErrorsAreComparedPortably(t *testing.T) {
 	comparison := regexp.MustCompile(`(errors\.Is\([^,]+,|[=!]=|case) syscall\.E(` + sockets + `|` + files + `)\b`)
 	for _, f := range sources(t) {
 		text := readFile(t, f.name)
+		if !strings.Contains(text, "syscall.E") { // much faster than the expression
+			continue
+		}
 		portable := !strings.HasPrefix(text, "//go:build ") && !strings.HasSuffix(f.name, "_linux.go")
 		if found := comparison.FindString(text); found != "" && portable && !strings.HasPrefix(f.pkg, "internal/testsupport") {
 			t.Errorf("%s: %s is always false on Windows; use package internal/base/errno", f.name, found)

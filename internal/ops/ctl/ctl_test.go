@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"unicode"
 
 	"github.com/alecthomas/kong"
@@ -30,6 +31,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -46,13 +48,18 @@ func start(t *testing.T, o admintest.Options) *node {
 	t.Helper()
 	n := &node{Node: admintest.Start(t, o), t: t}
 	routes := api.New(n.Admin(), slog.New(slog.DiscardHandler))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		routes.ServeHTTP(w, r.WithContext(operator.WithCaller(r.Context(), operator.Caller{Role: operator.Operator})))
 	}))
+	testutil.Must(t, server.Listener.Close())
+	server.Listener = memnet.Listen(t, "127.0.0.1:0")
+	server.Start()
 	t.Cleanup(server.Close)
+
 	var err error
 	n.api, err = apiclient.Remote(server.URL, "", "")
 	testutil.Must(t, err)
+	n.api.SetDialer(memnet.Dialer(t))
 	t.Cleanup(n.api.Close)
 	return n
 }
@@ -177,59 +184,61 @@ func TestListsNameThePublisher(t *testing.T) {
 }
 
 func TestPurge(t *testing.T) {
-	n := start(t, admintest.Options{Session: func(o *session.Options) {
-		o.DelayedPublish, o.DelayedLimits = true, delayed.Limits{Messages: 10, Bytes: 1000}
-	}})
-	connect := func(id, user string, willDelay uint32) *mqtttest.Client {
-		c := n.Connect(id, func(p *mqtt.Connect) {
-			p.HasUsername, p.Username, p.HasWill = true, []byte(user), true
-			p.Will = mqtt.Will{Topic: []byte("will/" + id), Payload: []byte("gone"), QoS: 1, Retain: true, Delay: willDelay}
-		})
-		c.PublishRetained("state/"+id, "on", 1)
-		c.Publish("$delayed/3600/later/"+id, "on", 1)
-		return c
-	}
-	connect("online", "intruder", 0).PublishRetained("shared", "open", 1)
-	testutil.Must(t, connect("offline", "intruder", 3000).Close())
-	connect("honest", "ann", 0).PublishRetained("shared", "closed", 1)
-	connect("stolen", "ann", 0).PublishRetained("$hidden/set", "open", 0)
-	// This is how f08bad05 stored a message.
-	_, fault := n.Sessions().Publish(&store.Message{
-		Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen"),
-	})
-	n.AwaitEnd("offline")
-	if fault != nil {
-		t.Fatal(fault)
-	}
-	for target, want := range map[[2]string]string{
-		{"user", "intruder"}: "cleared 2 retained messages and canceled 2 delayed messages\n",
-		{"client", "stolen"}: "cleared 3 retained messages and canceled 1 delayed message\n",
-	} {
-		if got := n.output(ctl.Env{}, "bans", "add", target[0], target[1], "--purge", "-y"); !strings.HasSuffix(got, want) {
-			t.Errorf("the purge of %s printed %q", target, got)
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, admintest.Options{Session: func(o *session.Options) {
+			o.DelayedPublish, o.DelayedLimits = true, delayed.Limits{Messages: 10, Bytes: 1000}
+		}})
+		connect := func(id, user string, willDelay uint32) *mqtttest.Client {
+			c := n.Connect(id, func(p *mqtt.Connect) {
+				p.HasUsername, p.Username, p.HasWill = true, []byte(user), true
+				p.Will = mqtt.Will{Topic: []byte("will/" + id), Payload: []byte("gone"), QoS: 1, Retain: true, Delay: willDelay}
+			})
+			c.PublishRetained("state/"+id, "on", 1)
+			c.Publish("$delayed/3600/later/"+id, "on", 1)
+			return c
 		}
-		n.output(ctl.Env{}, "bans", "lift", target[0], target[1], "-y")
-	}
-	// A clean start would publish a will that is still pending.
-	for id, user := range map[string]string{"online": "intruder", "offline": "intruder", "stolen": "ann"} {
-		n.Connect(id, func(p *mqtt.Connect) { p.HasUsername, p.Username, p.CleanStart = true, []byte(user), true })
-	}
-	var left []string
-	recs, _, err := n.Store().FindRetained(store.AllRetained, "", nil, 1<<20)
-	for _, rec := range recs {
-		left = append(left, rec.Topic)
-	}
-	err = errors.Join(err, n.Store().EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
-		left = append(left, d.Message.Topic)
-		return true
-	}))
-	if fmt.Sprint(left) != "[shared state/honest later/honest]" || err != nil {
-		t.Errorf("%q remain, %v", left, err)
-	}
-	err = n.execute(t.Context(), ctl.Env{}, "bans", "add", "address", "10.0.0.1", "--purge", "-y")
-	if !errors.As(err, new(ctl.UsageError)) {
-		t.Errorf("the purge of an address returned %v", err)
-	}
+		connect("online", "intruder", 0).PublishRetained("shared", "open", 1)
+		testutil.Must(t, connect("offline", "intruder", 3000).Close())
+		connect("honest", "ann", 0).PublishRetained("shared", "closed", 1)
+		connect("stolen", "ann", 0).PublishRetained("$hidden/set", "open", 0)
+		// This is how f08bad05 stored a message.
+		_, fault := n.Sessions().Publish(&store.Message{
+			Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen"),
+		})
+		n.AwaitEnd("offline")
+		if fault != nil {
+			t.Fatal(fault)
+		}
+		for target, want := range map[[2]string]string{
+			{"user", "intruder"}: "cleared 2 retained messages and canceled 2 delayed messages\n",
+			{"client", "stolen"}: "cleared 3 retained messages and canceled 1 delayed message\n",
+		} {
+			if got := n.output(ctl.Env{}, "bans", "add", target[0], target[1], "--purge", "-y"); !strings.HasSuffix(got, want) {
+				t.Errorf("the purge of %s printed %q", target, got)
+			}
+			n.output(ctl.Env{}, "bans", "lift", target[0], target[1], "-y")
+		}
+		// A clean start would publish a will that is still pending.
+		for id, user := range map[string]string{"online": "intruder", "offline": "intruder", "stolen": "ann"} {
+			n.Connect(id, func(p *mqtt.Connect) { p.HasUsername, p.Username, p.CleanStart = true, []byte(user), true })
+		}
+		var left []string
+		recs, _, err := n.Store().FindRetained(store.AllRetained, "", nil, 1<<20)
+		for _, rec := range recs {
+			left = append(left, rec.Topic)
+		}
+		err = errors.Join(err, n.Store().EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
+			left = append(left, d.Message.Topic)
+			return true
+		}))
+		if fmt.Sprint(left) != "[shared state/honest later/honest]" || err != nil {
+			t.Errorf("%q remain, %v", left, err)
+		}
+		err = n.execute(t.Context(), ctl.Env{}, "bans", "add", "address", "10.0.0.1", "--purge", "-y")
+		if !errors.As(err, new(ctl.UsageError)) {
+			t.Errorf("the purge of an address returned %v", err)
+		}
+	})
 }
 
 func TestDestructiveCommandsAsk(t *testing.T) {
@@ -277,28 +286,30 @@ func TestStatusExitsByHealth(t *testing.T) {
 
 // --follow prints each event once and in order, even if more than a page arrives between two polls.
 func TestFollowEvents(t *testing.T) {
-	n := start(t, admintest.Options{})
-	record := func(i int) { n.History().RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)}) }
-	record(0)
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
-	defer cancel()
-	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(n.execute(ctx, ctl.Env{JSON: true, Stdout: w}, "events", "--follow")) }()
-	const count = 600
-	lines, seen := bufio.NewScanner(r), 0
-	for ; lines.Scan(); seen++ {
-		var e admin.Event
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil || e.About != fmt.Sprint(seen) {
-			t.Errorf("line %d: %s", seen, lines.Bytes())
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, admintest.Options{})
+		record := func(i int) { n.History().RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)}) }
+		record(0)
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+		defer cancel()
+		r, w := io.Pipe()
+		go func() { _ = w.CloseWithError(n.execute(ctx, ctl.Env{JSON: true, Stdout: w}, "events", "--follow")) }()
+		const count = 600
+		lines, seen := bufio.NewScanner(r), 0
+		for ; lines.Scan(); seen++ {
+			var e admin.Event
+			if err := json.Unmarshal(lines.Bytes(), &e); err != nil || e.About != fmt.Sprint(seen) {
+				t.Errorf("line %d: %s", seen, lines.Bytes())
+			}
+			for i := 1; seen == 0 && i < count; i++ {
+				record(i)
+			}
+			if seen == count-1 {
+				cancel()
+			}
 		}
-		for i := 1; seen == 0 && i < count; i++ {
-			record(i)
+		if lines.Err() != nil || seen != count {
+			t.Errorf("%d of %d events, then %v", seen, count, lines.Err())
 		}
-		if seen == count-1 {
-			cancel()
-		}
-	}
-	if lines.Err() != nil || seen != count {
-		t.Errorf("%d of %d events, then %v", seen, count, lines.Err())
-	}
+	})
 }

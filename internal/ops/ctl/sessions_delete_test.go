@@ -58,7 +58,7 @@ func TestDeleteSessionsByFilter(t *testing.T) {
 		"--subscription b/7 --offline": "old-1 old-10 old-live",
 		"--subscription b/7":           "old-1 old-10",
 	} {
-		t.Run(line, func(t *testing.T) {
+		testutil.Simulate(t, line, func(t *testing.T) {
 			n := start(t, admintest.Options{})
 			n.storeOfflineSessions(store.ConsumerPrincipal, "#", strings.Fields(consumers)...)
 			n.storeOfflineSessions("ann", "a/#", "old-1", "old-10")
