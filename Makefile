@@ -36,9 +36,9 @@ run: rocketmqtt ## builds ./rocketmqtt, and runs the broker until Ctrl-C
 
 # go vet is disabled because "make lint" runs it.
 test: ## runs the tests that need only Go, and prints the slowest ones
-	set -o pipefail; go test -vet=off -json $(TESTFLAGS) ./... | go run ./tests/report $(filter -v,$(TESTFLAGS))
+	set -o pipefail; go test -short -vet=off -json $(TESTFLAGS) ./... | go run ./tests/report $(filter -v,$(TESTFLAGS))
 
-test-all: ## adds the race detector, mosquitto and a real RocketMQ, and installs what they need
+test-all: ## adds all variations, the race detector, mosquitto and a real RocketMQ, and installs what they need
 	@tests/run
 
 test-long: ## runs all other tests, or one area of them: make test-long AREA=cluster
@@ -57,7 +57,7 @@ cluster: ## runs RocketMQ and two nodes until Ctrl-C; META=off turns the meta mo
 
 check: ## runs go vet and the unit tests without the race detector, for quick feedback
 	go vet -tags long ./...
-	go test . ./cmd/... ./internal/...
+	go test -short . ./cmd/... ./internal/...
 
 tools: ## installs the missing dependencies of "make test-all"
 	@tests/install

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // maxEvents is the number of changes and faults in an interleaving.
@@ -266,7 +267,7 @@ func (w *world) settle() *world {
 
 // TestInterleavings tries every order of a few changes and faults, and of the relay's steps.
 func TestInterleavings(t *testing.T) {
-	for _, v := range []variant{{0, false}, {0, true}, {1, false}, {1, true}, {2, false}, {2, true}} {
+	for _, v := range testutil.Sample(1, []variant{{1, false}, {1, true}, {0, false}, {0, true}, {2, false}, {2, true}}) {
 		t.Run(fmt.Sprintf("%+v", v), func(t *testing.T) {
 			t.Parallel()
 			s := &search{t: t, finished: map[worldKey]bool{}, reported: map[string]bool{}}

@@ -185,7 +185,7 @@ func newSlowLink(b *broker) string {
 func TestEditKeepsLongBacklog(t *testing.T) {
 	t.Parallel()
 	for _, setting := range []string{declared, "protocolVersion=5"} {
-		for _, rule := range []string{"a/# in 2", "a/1 in 2", "a/+ in 0"} {
+		for _, rule := range testutil.Sample(1, []string{"a/# in 2", "a/1 in 2", "a/+ in 0"}) {
 			testutil.Simulate(t, fmt.Sprint(rule, " ", setting), func(t *testing.T) {
 				const count = 22
 				acl := filepath.Join(t.TempDir(), "acl")

@@ -46,8 +46,8 @@ func loseRemoteDataAndRepublish(s *site, want map[string]string) {
 func TestInterruptedResync(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]outage{"changed": changeBothSides, "lost": loseRemoteData, "republished": loseRemoteDataAndRepublish} {
-		for _, setting := range []string{"cleanSession=false", "cleanSession=true"} {
-			for _, restart := range []bool{false, true} {
+		for _, setting := range testutil.Sample(1, []string{"cleanSession=false", "cleanSession=true"}) {
+			for _, restart := range testutil.Sample(1, []bool{false, true}) {
 				simulate(t, fmt.Sprint(name, " ", setting, " restart ", restart), func(_ *testing.T, s *site) {
 					settings := []string{
 						"topics=# both 2", "notifications=false", "reconnectMin=1s", "reconnectMax=2s", "localCleanSession=false", setting,

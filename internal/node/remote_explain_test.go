@@ -1,3 +1,5 @@
+//go:build slow || long || race
+
 package node_test
 
 import (

@@ -42,7 +42,7 @@ func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 	s := &simulated{t: t}
 	s.setClock(boot)
 
-	files := crashfs.New(1)
+	files := crashfs.WithoutCrashes()
 	files.Limit(10 << 30)
 	disk := errorfs.Wrap(files, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if int64(op.Kind) == s.slowOp.Load() && strings.HasSuffix(op.Path, ".log") {

@@ -1,12 +1,10 @@
+//go:build slow || long
+
 package crash
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -21,87 +19,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
-
-// runTool runs a rocketmqtt command, and returns its standard output, its standard error and its
-// exit status.
-func runTool(t *testing.T, stdin []byte, args ...string) (stdout []byte, stderr string, code int) {
-	t.Helper()
-	bin, err := broker.Binary()
-	testutil.Must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, args...)
-	var messages strings.Builder
-	cmd.Stdin, cmd.Stderr, cmd.Env = bytes.NewReader(stdin), &messages, []string{}
-	stdout, err = cmd.Output()
-	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) {
-		testutil.Must(t, err)
-	}
-	return stdout, messages.String(), cmd.ProcessState.ExitCode()
-}
-
-// expectTool runs a command, and checks its exit status and that its standard error contains text.
-func expectTool(t *testing.T, code int, text string, stdin []byte, args ...string) []byte {
-	t.Helper()
-	stdout, stderr, got := runTool(t, stdin, args...)
-	if got != code || !strings.Contains(stderr, text) {
-		t.Fatalf("%q exited with status %d, want %d and %q:\n%s", args, got, code, text, stderr)
-	}
-	return stdout
-}
-
-// shortDir returns a temporary directory whose path is short enough for a Unix socket.
-func shortDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "backup")
-	testutil.Must(t, err)
-	t.Cleanup(func() { testutil.Must(t, os.RemoveAll(dir)) })
-	return dir
-}
-
-// numberedLoad publishes numbered messages to load/0, load/1 and so on as fast as the broker
-// acknowledges them. The messages to load/0 are small, and the others fill segments.
-type numberedLoad struct{ acked [4]atomic.Int64 }
-
-func startNumberedLoad(t *testing.T, addr string) *numberedLoad {
-	t.Helper()
-	l := new(numberedLoad)
-	var publishers sync.WaitGroup
-	for p := range l.acked {
-		c := mqtttest.ConnectAsync(t, addr, fmt.Sprint("load-", p), new(mqtttest.Inbox))
-		window, padding := 16, strings.Repeat("x", 4<<10)
-		if p == 0 {
-			window, padding = 1, ""
-		}
-		publishers.Go(func() {
-			var inflight []<-chan mqtttest.Result
-			for n := 1; t.Context().Err() == nil; n++ {
-				m := &mqtt.Publish{Topic: fmt.Append(nil, "load/", p), QoS: 1, Payload: fmt.Append(nil, n, " ", padding)}
-				inflight = append(inflight, c.Send(m))
-				if len(inflight) < window {
-					continue
-				}
-				if err := mqtttest.Wait(inflight[0], "publish"); err != nil {
-					t.Error(err)
-					return
-				}
-				inflight = inflight[1:]
-				l.acked[p].Add(1)
-			}
-		})
-	}
-	t.Cleanup(publishers.Wait)
-	return l
-}
-
-func oldestSegment(t *testing.T, dir string) int64 {
-	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(dir, "log"))
-	testutil.Must(t, err)
-	offset, err := strconv.ParseInt(strings.TrimSuffix(entries[0].Name(), ".log"), 10, 64)
-	testutil.Must(t, err)
-	return offset
-}
 
 // Backups are taken while publishers saturate the broker and retention deletes segments. Each must
 // hold every message that was acknowledged before it began and that retention has not deleted.
@@ -157,6 +74,41 @@ func TestBackupsUnderLoad(t *testing.T) {
 			checkNumberedLog(t, dir, one.acked)
 		})
 	}
+}
+
+// numberedLoad publishes numbered messages to load/0, load/1 and so on as fast as the broker
+// acknowledges them. The messages to load/0 are small, and the others fill segments.
+type numberedLoad struct{ acked [4]atomic.Int64 }
+
+func startNumberedLoad(t *testing.T, addr string) *numberedLoad {
+	t.Helper()
+	l := new(numberedLoad)
+	var publishers sync.WaitGroup
+	for p := range l.acked {
+		c := mqtttest.ConnectAsync(t, addr, fmt.Sprint("load-", p), new(mqtttest.Inbox))
+		window, padding := 16, strings.Repeat("x", 4<<10)
+		if p == 0 {
+			window, padding = 1, ""
+		}
+		publishers.Go(func() {
+			var inflight []<-chan mqtttest.Result
+			for n := 1; t.Context().Err() == nil; n++ {
+				m := &mqtt.Publish{Topic: fmt.Append(nil, "load/", p), QoS: 1, Payload: fmt.Append(nil, n, " ", padding)}
+				inflight = append(inflight, c.Send(m))
+				if len(inflight) < window {
+					continue
+				}
+				if err := mqtttest.Wait(inflight[0], "publish"); err != nil {
+					t.Error(err)
+					return
+				}
+				inflight = inflight[1:]
+				l.acked[p].Add(1)
+			}
+		})
+	}
+	t.Cleanup(publishers.Wait)
+	return l
 }
 
 // checkNumberedLog checks that each publisher's messages in the log have no gaps, and reach at

@@ -42,21 +42,41 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// quickSeeds is the number of seeds in "make test". TestMoreSeeds and the flag -for run more.
+// quickSeeds is the number of seeds of TestModel. TestMoreSeeds and the flag -for run more.
 const quickSeeds = 10
 
-func TestModel(t *testing.T) { runSeeds(t, testutil.Seeds(t, quickSeeds, quickSeeds)) }
+func TestModel(t *testing.T) {
+	seeds := testutil.Seeds(t, quickSeeds, quickSeeds)
+	if !testing.Short() {
+		runSeeds(t, seeds)
+		return
+	}
+
+	standalone, clustered := splitByStore(seeds)
+	for _, seed := range slices.Concat(testutil.Sample(1, standalone), testutil.Sample(1, clustered)) {
+		runSeeds(t, []uint64{seed})
+	}
+}
 
 func TestQuickSeedsCoverBothStores(t *testing.T) {
-	clusters := 0
-	for i := range uint64(quickSeeds) {
-		if generate(1+i, nil, nil).declaration("world").number("nodes") > 0 {
-			clusters++
+	seeds := make([]uint64, quickSeeds)
+	for i := range seeds {
+		seeds[i] = 1 + uint64(i)
+	}
+	if standalone, clustered := splitByStore(seeds); len(standalone) == 0 || len(clustered) == 0 {
+		t.Errorf("%d of %d seeds run on RocketMQ", len(clustered), quickSeeds)
+	}
+}
+
+func splitByStore(seeds []uint64) (standalone, clustered []uint64) {
+	for _, seed := range seeds {
+		if generate(seed, nil, nil).declaration("world").number("nodes") > 0 {
+			clustered = append(clustered, seed)
+		} else {
+			standalone = append(standalone, seed)
 		}
 	}
-	if clusters == 0 || clusters == quickSeeds {
-		t.Errorf("%d of %d seeds run on RocketMQ", clusters, quickSeeds)
-	}
+	return standalone, clustered
 }
 
 func runSeeds(t *testing.T, seeds []uint64) {
@@ -98,6 +118,21 @@ func shrinkFinding(t *testing.T, s script, f finding) (script, finding) {
 	return s, f
 }
 
+// shortScripts returns the scripts of "make test", one for each feature and each kind of fault.
+func shortScripts() (paths []string) {
+	for name := range strings.FieldsSeq(`
+		backlog-behind-qos2 bridge-retained-after-crash clock-steps commands-standalone compaction-during-burst
+		crash-after-rebuild delayed-order diagnose-clients disk-errors-end disk-quota edit-keeps-backlog
+		event-will-after-power-loss expired-and-deleted export-after-promotion full-disk-will group-member-denied
+		handler-counts-expired import-pending-retained lost-clients-expire memory-short mixed-qos-order
+		nodes-killed-and-stopped ordered-handover purge queue-limit-disk repair-keeps-intact-messages
+		replay-across-hole restore-releases-packet-ids rewind-standalone subscribe-during-outage
+		topic-only-on-retired-broker users-standalone webhook-crash-standalone`) {
+		paths = append(paths, filepath.Join("testdata", name+".txt"))
+	}
+	return paths
+}
+
 // Each script in testdata has found a bug. Unlike a seed, it outlives changes to the generator.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob(*scripts)
@@ -105,7 +140,7 @@ func TestScripts(t *testing.T) {
 	if len(paths) == 0 {
 		t.Fatalf("no file matches %s", *scripts)
 	}
-	for _, path := range paths {
+	for _, path := range testutil.Short(shortScripts(), paths) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			text, err := os.ReadFile(path)
 			testutil.Must(t, err)

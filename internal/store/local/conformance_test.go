@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -24,7 +25,7 @@ func leftOutStandalone() map[string]string {
 // Runs the store conformance suite. Some configurations make the segments and the cache so small
 // that the cases span many of them.
 func TestConformance(t *testing.T) {
-	for _, c := range []struct {
+	for _, c := range testutil.Sample(1, []struct {
 		name   string
 		opts   local.Options
 		prefix string
@@ -35,7 +36,7 @@ func TestConformance(t *testing.T) {
 		{name: "small segments", opts: local.Options{SegmentSize: 8 << 10, RecentBytes: 4 << 10}},
 		{name: "on event loops", opts: local.Options{SegmentSize: 8 << 10}, turns: true},
 		{name: "without the cache", opts: local.Options{RecentBytes: -1}},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			storetest.Run(t, storetest.Options{LeftOut: leftOutStandalone()}, func(t *testing.T, clock *storetest.Clock) storetest.Backend {

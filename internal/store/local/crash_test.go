@@ -276,11 +276,11 @@ func withRetention() workloadConfig {
 }
 
 // atEveryOperation calls f with a new history for n = 1, 2, 3 and so on, until f reports that the
-// workload ended before operation n. If set.step is greater than 1, the seed determines which
+// workload ended before operation n. With set.step or -short, the seed determines which
 // operations are tried.
 func atEveryOperation(t *testing.T, set workloadConfig, f func(h *history, n int64) (happened bool)) {
 	for _, seed := range testutil.Seeds(t, 1, 1) {
-		step := max(set.step, 1)
+		step := max(set.step, 1) * testutil.Short[int64](7, 1)
 		n := 1 + int64(seed%uint64(step))
 		for ; f(newHistory(t, seed, set), n); n += step {
 			if t.Failed() {

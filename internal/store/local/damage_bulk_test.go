@@ -5,6 +5,8 @@ package local_test
 import (
 	"fmt"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // After a clean shutdown, any corruption of the log is detected. Either Open fails, or Read and Get
@@ -49,10 +51,10 @@ func TestTornTail(t *testing.T) {
 	size := w.size(t, path)
 	last := w.recs[w.begin]
 	record := 36 + len(last) - 1 // header, topic and payload; it has no optional parts
-	lastRecordPos := size - record
+	lastRecordPos, stride := size-record, testutil.Short(5, 1)
 	t.Run("flipped bit", func(t *testing.T) {
 		t.Parallel()
-		for at := 3; at < size; at += 53 {
+		for at := 3; at < size; at += 53 * stride {
 			err := w.checkPrefix(t, path, flip(at), w.begin)
 			if err == nil != (at >= lastRecordPos) || (err != nil && checkCorruptError(err, path) != nil) {
 				t.Errorf("bit flipped in byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
@@ -61,7 +63,7 @@ func TestTornTail(t *testing.T) {
 	})
 	t.Run("zeroed bytes", func(t *testing.T) {
 		t.Parallel()
-		for at := 64; at < size; at += 71 {
+		for at := 64; at < size; at += 71 * stride {
 			err := w.checkPrefix(t, path, zero(at, at+16), w.begin)
 			if err == nil != (at >= lastRecordPos) || (err != nil && checkCorruptError(err, path) != nil) {
 				t.Errorf("zeros at byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
@@ -70,7 +72,7 @@ func TestTornTail(t *testing.T) {
 	})
 	t.Run("truncated file", func(t *testing.T) {
 		t.Parallel()
-		for at := 512; at < size; at += 151 {
+		for at := 512; at < size; at += 151 * stride {
 			for _, what := range []func([]byte) []byte{cut(at), zero(at, size)} {
 				if err := w.checkPrefix(t, path, what, 0); err != nil && checkCorruptError(err, path) != nil {
 					t.Errorf("truncated at byte %d of %d: %v", at, size, err)

@@ -1,3 +1,5 @@
+//go:build slow || long || race
+
 package local_test
 
 import (

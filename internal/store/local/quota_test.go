@@ -67,7 +67,7 @@ func TestQuota(t *testing.T) {
 
 // Far from a quota, nothing shows that it has been lifted, and a burst reaches it within a second.
 func TestLiftedQuotaRefusesNothing(t *testing.T) {
-	onDevice(t, 1<<40, local.Options{}, func(d *device) {
+	onDisk(t, crashfs.WithoutCrashes(), 1<<40, local.Options{}, func(d *device) {
 		d.disk.Quota(40 << 20)
 		subscribeOffline(d.T, d.Store, "away", "t")
 		n := d.sendUntilFull("t")

@@ -39,12 +39,14 @@ func waysToDamage(content []byte, random *rand.Rand) []namedDamage {
 
 // Each file is damaged in each way, and some pairs of files are too.
 func TestDamageToEachFile(t *testing.T) {
-	for name, g := range map[string]*gateway{
-		"one segment":  newGateway(t, 0, 30, true),
-		"complete log": newGateway(t, 0, 110, false),
-		"stopped":      newGateway(t, 40, 110, false),
-		"crashed":      newGateway(t, 40, 110, true),
-	} {
+	gateways := map[string]*gateway{"one segment": newGateway(t, 0, 30, true)}
+	if !testing.Short() {
+		gateways["complete log"] = newGateway(t, 0, 110, false)
+		gateways["stopped"] = newGateway(t, 40, 110, false)
+		gateways["crashed"] = newGateway(t, 40, 110, true)
+	}
+
+	for name, g := range gateways {
 		random, paths := rand.New(rand.NewPCG(testutil.Seed(t), 0)), filesIn(g.disk, "data")
 		try := func(what string, all damages) {
 			mode := local.RepairMode(random.IntN(3))
@@ -90,7 +92,8 @@ func TestCrashAtEveryOperationOfARepair(t *testing.T) {
 	damaged := copyWith(t, g.disk, 0, g.everywhere())
 	h := g.harmTo(damaged)
 	want := g.survive(t, copyWith(t, damaged, 0, nil), h, local.RepairNow)
-	stride := int64(max(5/testutil.Size(t, 1, 5), 1)) // make test tries a sample
+	// Only make test-long tries every operation.
+	stride := int64(testutil.Short(35, max(5/testutil.Size(t, 1, 5), 1)))
 	for op, crashed := int64(1), true; crashed && !t.Failed(); op += stride {
 		t.Run(fmt.Sprint(op), func(t *testing.T) {
 			disk := copyWith(t, damaged, testutil.Seed(t)+uint64(op), nil)

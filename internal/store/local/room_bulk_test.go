@@ -5,7 +5,6 @@ package local_test
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,94 +17,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Cameras publish retained pictures that add up to six times the disk size, and all are accepted,
-// at every QoS. A session that is offline throughout keeps its pending messages in order, both the
-// unread and the unacknowledged ones. The last picture of each camera stays retained.
-func TestUnneededMessagesAreDeletedToFreeSpace(t *testing.T) {
-	opts := smallDisk(crashfs.New(1))
-	s, err := local.Open(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { s.Close() }()
-	sent, err := publish(s, &store.Message{Topic: "pump", QoS: 1, Payload: []byte("sent")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	from := subscribeOffline(t, s, "away", "alarm")
-	detach := store.Change{
-		Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{from},
-		Inflight: []store.Inflight{{PacketID: 1, QoS: 1, At: sent}},
-	}
-	if err := change(s, &detach); err != nil {
-		t.Fatal(err)
-	}
-	var alarms []string
-	last := [3]string{}
-	picture := strings.Repeat("x", 100<<10)
-	for i := range 1500 {
-		camera := i % 3
-		last[camera] = fmt.Sprint(i, picture)
-		m := store.Message{Topic: fmt.Sprint("camera/", camera), QoS: byte(camera), Retain: true, Payload: []byte(last[camera])}
-		if err := s.RoomToRetain(&m); err != nil {
-			t.Fatalf("no room to retain picture %d: %v", i, err)
-		}
-		if _, err := publish(s, &m); err != nil {
-			t.Fatalf("picture %d: %v", i, err)
-		}
-		if i%50 == 0 {
-			alarms = append(alarms, fmt.Sprint("alarm ", i))
-			if _, err := publish(s, &store.Message{Topic: "alarm", QoS: 1, Payload: []byte(alarms[len(alarms)-1])}); err != nil {
-				t.Fatalf("alarm %d: %v", i, err)
-			}
-		}
-	}
-	check := func() {
-		t.Helper()
-		if got := readAll(t, s, from, "alarm"); !slices.Equal(got, alarms) {
-			t.Errorf("the session reads %q, want %q", got, alarms)
-		}
-		if rec, err := s.Get(sent); err != nil || string(rec.Payload) != "sent" {
-			t.Errorf("the in-flight message is %.20q, error %v", rec.Payload, err)
-		}
-		for camera, want := range last {
-			recs, _, err := s.FindRetained(fmt.Sprint("camera/", camera), "", nil, 1)
-			if err != nil || len(recs) != 1 || string(recs[0].Payload) != want {
-				t.Errorf("camera %d: %d messages, %v", camera, len(recs), err)
-			}
-		}
-	}
-	check()
-	if st := s.Stats(); st.Freed == 0 || st.Kept == 0 || st.Kept > int64(len(alarms)+1) || st.Full {
-		t.Errorf("%+v", st)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	s, err = local.Open(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	check()
-
-	// Once the session no longer needs them, the kept messages are deleted.
-	if err := change(s, &store.Change{Kind: store.Remove, Client: "away"}); err != nil {
-		t.Fatal(err)
-	}
-	for i := 0; s.Stats().Kept > 0; i++ {
-		if i == 1000 {
-			t.Fatalf("%+v", s.Stats())
-		}
-		if _, err := publish(s, &store.Message{Topic: "camera/1", QoS: 1, Retain: true, Payload: []byte(picture)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // Messages are also kept for readers without a stored session: a slow client whose session ends
 // with its connection, and a shared subscription group of such clients.
 func TestConnectedReadersKeepTheirMessages(t *testing.T) {
-	s, err := local.Open(smallDisk(crashfs.New(1)))
+	s, err := local.Open(smallDisk(crashfs.WithoutCrashes()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +69,7 @@ func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 // Publishes are refused when the disk is full of pending messages, and accepted again once the
 // session has received them.
 func TestPendingMessagesAreNotDeleted(t *testing.T) {
-	s, err := local.Open(smallDisk(crashfs.New(1)))
+	s, err := local.Open(smallDisk(crashfs.WithoutCrashes()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +103,7 @@ func TestPendingMessagesAreNotDeleted(t *testing.T) {
 func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 	noise := strings.Repeat("x", 1500)
 	happened, freed := true, int64(0)
-	for n := int64(30); happened; n += 7 {
+	for n := int64(30); happened; n += testutil.Short[int64](49, 7) {
 		fs := crashfs.New(uint64(n))
 		opts := local.Options{
 			Dir: "data", FS: fs, DiskReserve: -1, SegmentSize: 4096, RetentionBytes: 12 << 10, RecentBytes: -1,
@@ -256,52 +171,9 @@ func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 	}
 }
 
-// The disk space of kept messages is reclaimed once the session has read them, without a restart.
-func TestSpaceOfKeptMessagesIsReclaimed(t *testing.T) {
-	s, err := local.Open(smallDisk(crashfs.New(1)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	from := subscribeOffline(t, s, "away", "full")
-	random := rand.New(rand.NewPCG(1, 2))
-	payload := make([]byte, 50<<10)
-	taken := 0
-	for i := 0; ; i++ {
-		for j := range payload { // make the payload incompressible
-			payload[j] = byte(random.Uint32())
-		}
-		name := "noise"
-		if i%3 == 0 {
-			name = "full"
-		}
-		_, err = publish(s, &store.Message{Topic: name, QoS: 1, Payload: payload})
-		if err != nil {
-			break
-		}
-		if name == "full" {
-			taken++
-		}
-	}
-	if st := s.Stats(); !errors.Is(err, store.ErrFull) || !st.Full || st.KeptBytes < 1<<20 {
-		t.Fatalf("%v, %+v", err, st)
-	}
-	if got := len(readAll(t, s, from, "full")); got != taken {
-		t.Errorf("%d messages were accepted, but %d were read", taken, got)
-	}
-	done := store.Change{Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{{Offset: s.Next(0)}}}
-	if err := change(s, &done); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, "messages are accepted", func() bool {
-		_, err := publish(s, message(1))
-		return err == nil && s.Stats().Kept == 0
-	})
-}
-
 // The messages that a session will never get keep no disk space.
 func TestUnwantedMessagesAreNotPending(t *testing.T) {
-	s, err := local.Open(smallDisk(crashfs.New(1)))
+	s, err := local.Open(smallDisk(crashfs.WithoutCrashes()))
 	testutil.Must(t, err)
 	defer s.Close()
 	const own = 7

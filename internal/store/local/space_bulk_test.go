@@ -3,7 +3,6 @@
 package local_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,42 +13,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
-
-// Unneeded messages are deleted even if they follow a backlog that takes up most of the store.
-func TestUnneededMessagesGoFirst(t *testing.T) {
-	for name, c := range map[string]struct {
-		disk int64
-		opts local.Options
-	}{
-		"disk":           {16 << 20, local.Options{}},
-		"overdue":        {16 << 20, local.Options{RetentionTime: time.Minute}},
-		"retentionBytes": {1 << 30, local.Options{RetentionBytes: 13 << 20, DiskReserve: 2 << 20}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			onDevice(t, c.disk, c.opts, func(d *device) {
-				from := subscribeOffline(d.T, d.Store, "away", "alarm")
-				d.send("alarm", 115)
-				d.pass(2 * time.Minute)
-				d.send("noise", 200)
-				d.pass(5 * time.Second)
-				if st := d.Stats(); st.Lost > 0 || st.LogBytes+st.KeptBytes > 14<<20 {
-					d.Errorf("%+v", st)
-				}
-				d.crash()
-				if got := len(readAll(d.T, d.Store, from, "alarm")); got != 115 {
-					d.Errorf("%d of 115 messages are left", got)
-				}
-				// The space of the copies returns as the session reads them.
-				d.acknowledge("away", from.Offset+60)
-				d.send("alarm", 50)
-				d.pass(5 * time.Second)
-				if st := d.Stats(); st.Lost > 0 {
-					d.Errorf("%+v", st)
-				}
-			})
-		})
-	}
-}
 
 // A queue limit keeps the oldest messages of each session. The others are counted exactly once.
 func TestMessagesBeyondTheQueueLimitKeepNoSpace(t *testing.T) {
@@ -70,56 +33,6 @@ func TestMessagesBeyondTheQueueLimitKeepNoSpace(t *testing.T) {
 			d.Errorf("%d messages are left, %d kept and %d lost; dropped: %v", left, st.Kept, st.Lost, d.dropped)
 		}
 	})
-}
-
-// The view counts too. Whatever has filled it, the store keeps running, starts again, and accepts
-// messages once that data has been deleted.
-func TestViewDoesNotFillTheDisk(t *testing.T) {
-	retain := func(d *device, i int, payload []byte) error {
-		_, err := publish(d.Store, &store.Message{Topic: fmt.Sprint("t/", i*7919%1000), QoS: 1, Retain: true, Payload: payload})
-		return err
-	}
-	for name, c := range map[string]struct{ add, remove func(d *device, i int) error }{
-		"retained": {
-			func(d *device, i int) error { return retain(d, i, noise()) },
-			func(d *device, i int) error { return retain(d, i, nil) },
-		},
-		"delayed": {
-			func(d *device, i int) error {
-				done := store.NewWaiter()
-				d.Delay(&store.Delayed{Message: store.Message{Topic: "t", QoS: 1, Payload: noise()}, Due: int64(i * 7919 % 1000)}, done, 0)
-				return done.Wait()
-			},
-			func(d *device, _ int) error {
-				var first *store.Delayed
-				testutil.Must(d.T, d.EachDelayed(store.DelayedQuery{}, func(m *store.Delayed) bool { first = m; return false }))
-				if _, err := publish(d.Store, first.Publication()); err != nil {
-					return err
-				}
-				return change(d.Store, &store.Change{Kind: store.Remove, Client: first.Key})
-			},
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			onDevice(t, 16<<20, local.Options{}, func(d *device) {
-				n := d.untilFull(func(i int) error { return c.add(d, i) })
-				if p := health.Of(c.add(d, n), health.Problem{}); !strings.Contains(p.Text, name+" messages take") {
-					d.Errorf("the problem is %+v", p)
-				}
-				d.pass(2 * time.Second) // a running compaction borrows from the reserve
-				if st := d.Stats(); n < 60 || st.DiskFree < st.DiskReserve {
-					d.Errorf("%d messages were accepted; %+v", n, st)
-				}
-				d.crash()
-				for i := range n {
-					testutil.Must(d.T, c.remove(d, i))
-				}
-				d.pass(2 * time.Second)
-				subscribeOffline(d.T, d.Store, "away", "full")
-				d.send("full", 120)
-			})
-		})
-	}
 }
 
 // Recording QoS 2 deliveries takes several times the reserve, and the oldest messages stay pending

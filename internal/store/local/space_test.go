@@ -38,9 +38,13 @@ type device struct {
 }
 
 func onDevice(t *testing.T, size int64, opts local.Options, test func(d *device)) {
+	onDisk(t, crashfs.New(1), size, opts, test)
+}
+
+func onDisk(t *testing.T, disk *crashfs.FS, size int64, opts local.Options, test func(d *device)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &device{T: t, disk: crashfs.New(1), opts: opts, dropped: map[string]int64{}}
+		d := &device{T: t, disk: disk, opts: opts, dropped: map[string]int64{}}
 		d.disk.Limit(size)
 		d.open()
 		defer func() { testutil.Must(t, errors.Join(d.Err(), d.Close())) }()

@@ -21,7 +21,7 @@ import (
 // truncate the log. Retention, which uses the index itself, keeps every message of an offline
 // session.
 func TestIndexEqualsScan(t *testing.T) {
-	for _, seed := range testutil.Seeds(t, 4, 100) {
+	for _, seed := range testutil.Sample(1, testutil.Seeds(t, 4, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng, clock, fs := rand.New(rand.NewPCG(seed, 0)), storetest.NewClock(), vfs.NewCrashableMem()
 			open := func() *local.Store {

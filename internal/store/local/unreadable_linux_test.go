@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 const badInode = "this file has a damaged inode"
@@ -111,7 +112,7 @@ func TestInterruptedRepairOfADamagedInode(t *testing.T) {
 	g := newGateway(t, 0, 110, false)
 	damage := damages{filesIn(g.disk, "data/log")[1]: damageInode}
 	for _, cause := range []error{nil, syscall.EIO} { // nil is a power loss
-		for at, isDone := int64(1), false; !isDone; at++ {
+		for at, isDone := int64(1), false; !isDone; at += testutil.Short[int64](5, 1) {
 			disk := copyWith(t, g.disk, uint64(at), damage)
 			h := g.harmTo(disk)
 			disk.Set(crashfs.Fault{At: at, Err: cause, Lasts: true})

@@ -149,7 +149,7 @@ func keysOf(recs []store.Record) (keys []string) {
 // The index finds the same messages as a scan of the queue, in the presence of other producers,
 // resends, late originals, truncations, restarts and lost index files.
 func TestIndexEqualsScan(t *testing.T) {
-	for _, seed := range testutil.Seeds(t, 3, 60) {
+	for _, seed := range testutil.Sample(1, testutil.Seeds(t, 3, 60)) {
 		testutil.Simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			q := newScriptedQueue(t)

@@ -98,7 +98,7 @@ func TestTimingsOfBrokerFaults(t *testing.T) {
 		}},
 	} {
 		// The fault meets the periodic checks in different phases.
-		for age := 10 * time.Second; age < 13*time.Second; age += 650 * time.Millisecond {
+		for age := 10 * time.Second; age < 13*time.Second; age += testutil.Short(3*time.Second, 650*time.Millisecond) {
 			t.Run(fmt.Sprint(c.name, " after ", age), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := startProbedCluster(t)

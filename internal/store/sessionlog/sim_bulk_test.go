@@ -13,7 +13,7 @@ import (
 func TestSimulation(t *testing.T) {
 	total := new(simTotal)
 	defer func() { t.Log(total) }()
-	seeds := testutil.Seeds(t, 6, 18)
+	seeds := testutil.Sample(2, testutil.Seeds(t, 6, 18))
 	for _, seed := range seeds {
 		simulate(t, seed, total)
 	}

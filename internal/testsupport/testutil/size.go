@@ -21,8 +21,8 @@ const (
 // does not fail because of an old bug that nobody had met.
 const NewSeeds = "new"
 
-// Size returns the size of a workload. It picks the first size under "make test" or the second
-// under "make test-long", and multiplies it by the factor in ScaleEnv.
+// Size returns the size of a workload. It picks the second size under "make test-long" and the
+// first one otherwise, and multiplies it by the factor in ScaleEnv.
 func Size(t testing.TB, quick, long int) int {
 	t.Helper()
 	if Long {

@@ -84,6 +84,10 @@ type deferredFree struct {
 // New returns an empty file system whose random choices are determined by seed.
 func New(seed uint64) *FS { return wrap(vfs.NewCrashableMem(), seed) }
 
+// WithoutCrashes returns an empty file system that must not crash or fail a sync. It is much faster
+// for large files, because a sync need not copy them.
+func WithoutCrashes() *FS { return wrap(vfs.NewMem(), 1) }
+
 func wrap(mem *vfs.MemFS, seed uint64) *FS {
 	return &FS{mem: mem, rng: rand.New(rand.NewPCG(seed, seed^0x9E3779B9)), lost: map[string][]span{}, sizes: map[string]int64{}}
 }

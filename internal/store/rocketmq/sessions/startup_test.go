@@ -149,7 +149,7 @@ func (f *agingFleet) takeSnapshot() {
 }
 
 func TestReturningNodeReadsAtMostTwiceAsMuchAsAnEmptyOne(t *testing.T) {
-	for _, devices := range []int{20, 200, 1000} {
+	for _, devices := range testutil.Sample(1, []int{20, 200, 1000}) {
 		testutil.Simulate(t, fmt.Sprint(devices), func(t *testing.T) {
 			f := newAgingFleet(t, devices)
 			f.update(1)
@@ -216,7 +216,7 @@ func TestReturningNodeSkipsTheRemovalOfMostSessions(t *testing.T) {
 }
 
 func TestJoiningNodeDoesNotReadTheSessionHistory(t *testing.T) {
-	for _, devices := range []int{5, 100, 400} {
+	for _, devices := range testutil.Sample(1, []int{5, 100, 400}) {
 		testutil.Simulate(t, fmt.Sprint(devices), func(t *testing.T) {
 			f := newAgingFleet(t, devices)
 			joinAfter := func(updates int) int64 {
