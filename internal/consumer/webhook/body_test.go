@@ -34,6 +34,21 @@ func build(t *testing.T, w *Config, posts []*consumer.Message, maxKept int) (hea
 	return req.Header, sent
 }
 
+// escapeReplacements gives U+FFFD one spelling. For an invalid byte, the reference writes the
+// escape sequence with Go 1.26, and the character itself with Go 1.27.
+func escapeReplacements(body []byte) []byte {
+	return bytes.ReplaceAll(body, []byte("\ufffd"), []byte(`\ufffd`))
+}
+
+// Our own spelling does not depend on the version of Go.
+func TestReplacementIsEscapedOnlyForInvalidBytes(t *testing.T) {
+	posts := messages("x")
+	posts[0].Topic = "\xff/\ufffd"
+	if _, got := build(t, &Config{BatchSize: 1}, posts, chunkBytes); !bytes.Contains(got, []byte(`"topic":"\ufffd/`+"\ufffd")) {
+		t.Errorf("got %s", got)
+	}
+}
+
 func FuzzJSONMatchesReference(f *testing.F) {
 	var ascii []byte
 	for c := range byte(128) {
@@ -64,8 +79,9 @@ func FuzzJSONMatchesReference(f *testing.F) {
 			h, got := build(t, w, posts, maxKept)
 			id, want := encodePosts(posts, w.BatchSize > 1)
 			s := newSigner(w.Keys, id, h.Get(headerTimestamp))
-			_, _ = s.Write(want)
-			if !bytes.Equal(got, want) || h.Get(headerID) != id || h.Get(headerSignature) != s.header() {
+			_, _ = s.Write(got)
+			isSame := bytes.Equal(escapeReplacements(got), escapeReplacements(want))
+			if !isSame || h.Get(headerID) != id || h.Get(headerSignature) != s.header() {
 				t.Fatalf("got %v with\n%.2000s, want\n%.2000s", h, got, want)
 			}
 		}
