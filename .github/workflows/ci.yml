@@ -19,7 +19,7 @@ jobs:
     name: Lint, packages and tests
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 115
+    timeout-minutes: 125
     steps:
       - uses: actions/checkout@v4
         with:
