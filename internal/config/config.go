@@ -166,6 +166,8 @@ type Topics struct {
 
 // Quotas holds the limits that protect clients from each other. A value of 0 means no limit.
 type Quotas struct {
+	IsolateUsers bool // see docs/design/isolation.md
+
 	AddressConnections int   // concurrent connections per address; see Config.ConnectionQuotas
 	AddressConnectRate int   // new connections per second per address
 	UserConnections    int   // concurrent connections per user; see Config.ConnectionQuotas

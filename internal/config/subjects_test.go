@@ -46,7 +46,7 @@ var subjects = []subject{
 	{
 		"Limits", "See [Rate and connection limits](../guides/limits.md#rate-and-connection-limits).",
 		"maxPacketSizeInByte maxPayloadSize maxConn* maxPendingConnects connectTimeout webSocketPing maxSessions maxSubscriptions " +
-			"maxPublish* maxFailedLogins flapping*",
+			"isolateUsers maxPublish* maxFailedLogins flapping*",
 	},
 	{
 		"Storage", "See [Disk space](../operate/disks.md#disk-space).",

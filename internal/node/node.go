@@ -238,7 +238,7 @@ func (n *Node) sessionOptions() session.Options {
 		OrderedGroups: c.Prefixes.OrderedGroups,
 		QueuePrefix:   c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
-		Memory: &n.pressure, HasRoomFor: n.hasRoomFor,
+		Memory: &n.pressure, HasRoomFor: n.hasRoomFor, IsolateUsers: c.Quotas.IsolateUsers,
 
 		ServerReference: func() string { return n.latestConfig().Shutdown.ServerReference },
 		Limits: session.Limits{

@@ -208,6 +208,7 @@ func localOptions(n *Node) local.Options {
 
 		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
 
+		IsolateUsers:     c.Quotas.IsolateUsers,
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
 		RetainFor:        max(config.NegativeIfNever(c.Meta.RetainFor), 0),

@@ -34,6 +34,9 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
+	// IsolateUsers limits each user to its share of the resources (quota.go), and keeps a client ID
+	// with its user (owner.go).
+	IsolateUsers bool
 	// Memory makes the sessions use short send windows, and then refuse new subscriptions. It may
 	// be nil. See Manager.ResumeDeliveries.
 	Memory *memory.Pressure

@@ -36,15 +36,8 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if fault := c.checkReservedID(stored); fault != nil {
 		return fault
 	}
-	limits := &c.m.opts.Limits
-	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
-		return &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
-			LogFields: []any{
-				"limit", limits.Sessions, "key", "maxSessions",
-				"hint", "raise maxSessions, or delete unused sessions with rocketmqtt sessions delete --offline",
-			},
-		}
+	if fault := c.checkSessionLimit(p, stored); fault != nil {
+		return fault
 	}
 	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.isExpired(stored)) {
 		stored = nil

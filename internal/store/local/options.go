@@ -49,6 +49,8 @@ type Options struct {
 	// store.Events.Records. With 0, the sink may keep every record.
 	LendBytes int
 
+	// IsolateUsers limits each user to its share of the retained messages and of the disk.
+	IsolateUsers bool
 	// MaxRetained limits the number of retained messages per first-level topic. 0 means no limit.
 	MaxRetained int64
 	// MaxRetainedBytes limits the total size of all retained messages. 0 means no limit.
