@@ -83,6 +83,7 @@ type Node struct {
 func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 	return &Node{
 		cfg: cfg, log: log, control: control, problems: health.NewTracker(log), auth: newAuthenticators(), addrs: map[string]net.Addr{},
+		pressure: memory.Pressure{IsolateUsers: cfg.Quotas.IsolateUsers},
 	}
 }
 

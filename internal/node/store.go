@@ -249,7 +249,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 	if c.Meta.Enabled {
 		listed, willGrace = router.MayPublish, c.Meta.WillGrace
 		retained = &retain.Limits{
-			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes,
+			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, IsolateUsers: c.Quotas.IsolateUsers,
 			KeepFor: max(config.NegativeIfNever(c.Meta.RetainFor), 0),
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
 // Kind is the transport protocol of a listener.
@@ -114,6 +115,7 @@ type listener struct {
 	opening chan struct{}
 
 	maxConn           int
+	pool              *limit.Pool
 	wording           *strings.Replacer
 	balancers         listen.Networks
 	proxyCertificates bool
@@ -165,7 +167,7 @@ func (l *listener) open(ctx context.Context, o *Listener) (net.Listener, error) 
 func (s *Server) listener(nl net.Listener, o Listener) *listener {
 	l := &listener{
 		Listener: nl, s: s, name: o.name(), kind: o.Kind, stop: make(chan struct{}), maxConn: o.MaxConn, wording: o.Wording,
-		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates, needsCertificate: o.RequireProxyCertificate,
+		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates, needsCertificate: o.RequireProxyCertificate, pool: s.poolFor(&o),
 	}
 	if o.Kind == TLS || o.Kind == WSS {
 		l.tls = recordingHello(o.TLS)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
 // A QUIC connection has no socket of its own, so it keeps a goroutine instead of joining an event
@@ -39,6 +40,7 @@ func (l *listener) reportQUIC(a quic.Attempt, err error) {
 	switch {
 	case errors.Is(err, quic.ErrNoMemory):
 		e, counter = say("the broker has no memory for another QUIC connection", "", "key", "memoryLimit"), &l.s.stats.refused
+		e = limit.Explain(e, l.s.quicConns.Largest(), nil, "")
 	case errors.Is(err, quic.ErrTooManyHandshakes):
 		e, counter = say("too many QUIC handshakes are in progress", "", "key", "memoryLimit"), &l.s.stats.refused
 	case errors.Is(err, quic.ErrNoStream):

@@ -17,9 +17,9 @@ func (s *Server) Ready() error {
 	case !s.started:
 		return errors.New("the server has not started")
 	case len(s.conns)-s.overLimit >= s.opts.MaxConn:
-		return fmt.Errorf("the maxConn limit of %d connections has been reached", s.opts.MaxConn)
+		return s.LargestUser().Attach(fmt.Errorf("the maxConn limit of %d connections has been reached", s.opts.MaxConn))
 	case s.isOutOfMemory():
-		return errors.New("the memory in use is close to memoryLimit")
+		return s.opts.Memory.LargestUser().Attach(errors.New("the memory in use is close to memoryLimit"))
 	}
 	for _, l := range s.listeners {
 		if err := l.acceptError(); err != nil {

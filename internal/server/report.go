@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
 // disconnect kills the connection and logs the reason. See kill for the meaning of abort.
@@ -48,13 +49,15 @@ func (l *listener) reword(text string) string {
 // logTooManyConns logs that a connection was refused because of the connection limit.
 func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	e := &mqtt.Error{Reason: "too many connections", LogFields: []any{"limit", l.s.opts.MaxConn, "key", "maxConn"}}
+	largest := l.s.LargestUser()
 	switch {
 	case listenerFull:
-		e.LogFields = []any{"limit", l.maxConn, "key", "listener." + l.name + ".maxConn"}
+		e.LogFields, largest = []any{"limit", l.maxConn, "key", l.pool.Key}, l.pool.Largest()
 	case l.s.isOutOfMemory():
 		e = &mqtt.Error{Reason: "the broker is short of memory", LogFields: []any{"key", "memoryLimit"}}
+		largest = l.s.opts.Memory.LargestUser()
 	case l.s.fdLimited:
 		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", health.OpenFileLimitLow.Hint}
 	}
-	l.logRefusal(peer, e)
+	l.logRefusal(peer, limit.Explain(e, largest, nil, ""))
 }

@@ -3,6 +3,8 @@ package session
 import (
 	"crypto/tls"
 	"net/netip"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
 // Conn is a client's network connection, implemented by package server. Its methods never block or
@@ -44,6 +46,7 @@ type Peer struct {
 	Addr     netip.AddrPort
 	Listener string               // "tcp", "tls", "ws", "wss"
 	TLS      *tls.ConnectionState // nil without TLS
+	Pool     *limit.Pool          // the narrowest connection limit; may be nil
 
 	ProxyCommonName string // see auth.Request
 }

@@ -140,9 +140,14 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.checkWillSize(p); fault != nil {
 		return fault
 	}
-	if fault := c.checkBeforeTakeover(p); fault != nil {
+	other := c.findPredecessor()
+	if fault := c.checkBeforeTakeover(p, other); fault != nil {
 		return fault
 	}
+	if fault := c.countConnection(other); fault != nil {
+		return fault
+	}
+
 	if fault := c.m.claim(c); fault != nil {
 		return fault
 	}
@@ -156,13 +161,24 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
+	return c.openSession(p)
+}
+
+// openSession is the part of beginSession in which the client holds its ID on this node.
+func (c *Client) openSession(p *mqtt.Connect) *mqtt.Error {
 	early, fault := c.checkStoredSession(p)
-	if fault == nil {
-		fault = c.checkTimeout(will.MayCancel(early))
-	}
 	if fault != nil {
 		return fault
 	}
+	release, fault := c.reserveSession(p, early)
+	if fault != nil {
+		return fault
+	}
+	defer release()
+	if fault := c.checkTimeout(will.MayCancel(early)); fault != nil {
+		return fault
+	}
+
 	w := will.FromConnect(p, c.principal)
 	if w != nil {
 		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.policy.tag
@@ -178,6 +194,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		}
 		return fault
 	}
+
 	connectedAt := c.storeEventWill()
 	if c.accept(p, old, w) {
 		c.emitConnected(p.CleanStart, old != nil, connectedAt)
@@ -189,14 +206,21 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
+// findPredecessor returns the connection that c would take over, or nil. It ignores a connection of
+// another user, because claim refuses to take that over.
+func (c *Client) findPredecessor() *Client {
+	c.m.mu.Lock()
+	defer c.m.mu.Unlock()
+	if other := c.m.clients[c.id]; other != nil && other.principal == c.principal {
+		return other
+	}
+	return nil
+}
+
 // checkBeforeTakeover runs the checks of beginSession in advance if the client ID is in use. This
 // keeps a CONNECT that will be refused from ending the existing connection and triggering its will.
-func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
-	c.m.mu.Lock()
-	other := c.m.clients[c.id]
-	c.m.mu.Unlock()
-	// claim refuses a client ID that another user holds
-	if other == nil || other.principal != c.principal {
+func (c *Client) checkBeforeTakeover(p *mqtt.Connect, other *Client) *mqtt.Error {
+	if other == nil {
 		return nil
 	}
 	if c.login.stillValid != nil && !c.login.stillValid() {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -38,6 +39,8 @@ type env struct {
 	// bytes of QoS 0 messages held for all clients; see order.go
 	heldQoS0 atomic.Int64
 	stop     chan struct{} // closed by Manager.Close
+
+	largestRetainer atomic.Value // see Manager.LargestRetainer
 }
 
 // applyRetainQuota clears the RETAIN flag of msg if there is no room to retain the message, and
@@ -56,6 +59,7 @@ func (e *env) applyRetainQuotaNow(msg *store.Message) error {
 	}
 	err := e.opts.Store.RoomToRetain(msg)
 	if err != nil {
+		e.largestRetainer.Store(fair.HolderIn(err))
 		e.clearRetain(msg)
 	}
 	return err

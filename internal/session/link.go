@@ -101,7 +101,7 @@ func (l *link) stopLocked(next phase) {
 }
 
 func (l *link) limitKey() limit.Client {
-	return limit.Client{Addr: l.peer.Addr, User: l.principal, Slot: &l.slot}
+	return limit.Client{Addr: l.peer.Addr, User: l.principal, Pool: l.peer.Pool, Slot: &l.slot}
 }
 
 // end closes the connection. A connected MQTT 5 client is sent DISCONNECT first.

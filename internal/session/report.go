@@ -4,10 +4,12 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -149,10 +151,7 @@ const (
 func storeFault(err error) *mqtt.Error {
 	say := func(code mqtt.ReasonCode, reason, hint string) *mqtt.Error {
 		e := &mqtt.Error{Code: code, Reason: reason, LogFields: []any{"err", err}}
-		if hint != "" {
-			e.LogFields = append(e.LogFields, "hint", hint)
-		}
-		return e
+		return limit.Explain(e, fair.HolderIn(err), err, hint)
 	}
 	switch {
 	case errors.Is(err, store.ErrPrincipal):

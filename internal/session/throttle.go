@@ -62,7 +62,7 @@ func (in *receiver) throttle(size int) error {
 // behind. Only the reader goroutine calls it.
 func (in *receiver) paceRetained(topic string) error {
 	view, lags := in.env.opts.Store.(store.RetainedView)
-	if !lags || in.phase() != phaseLive || !view.MustPaceRetained(topic) {
+	if !lags || in.phase() != phaseLive || !view.MustPaceRetained(topic, in.principal) {
 		return nil
 	}
 	b, now := in.bucket.edit(), in.env.opts.Now
@@ -75,7 +75,7 @@ func (in *receiver) paceRetained(topic string) error {
 	}
 
 	in.conn.ReadAhead()
-	view.PaceRetained(topic, func() bool {
+	view.PaceRetained(topic, in.principal, func() bool {
 		in.throttledUntil.Store(now().Add(flushTime).UnixNano())
 		return in.phase() == phaseLive
 	})

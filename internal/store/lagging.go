@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 )
 
 // RetainedView is implemented by a store whose retained messages can lag behind the acknowledged
@@ -14,11 +16,11 @@ type RetainedView interface {
 	// lock. ready is called at most once, on another goroutine, and must not block.
 	BeginRetainedWait(filter string, ready func()) RetainedWait
 
-	// MustPaceRetained reports whether a retained publish to a topic should call PaceRetained
+	// MustPaceRetained reports whether a user's publish to a topic should call PaceRetained
 	// first. Append never waits for the view, because some of its callers serve many clients.
-	MustPaceRetained(topic string) bool
+	MustPaceRetained(topic, user string) bool
 	// PaceRetained blocks for up to a few seconds, while MustPaceRetained and keepWaiting are true.
-	PaceRetained(topic string, keepWaiting func() bool)
+	PaceRetained(topic, user string, keepWaiting func() bool)
 }
 
 // RetainedWait is the wait of one subscription or lookup. Only Find blocks, and the other methods
@@ -58,7 +60,7 @@ func FindRetainedAfterLag(ctx context.Context, s Retained, filter, after string,
 // PaceRetained applies the backpressure of s, if it has any, to a caller that is about to append a
 // retained message on a goroutine of its own.
 func PaceRetained(s Retained, topic string) {
-	if v, ok := s.(RetainedView); ok && v.MustPaceRetained(topic) {
-		v.PaceRetained(topic, func() bool { return true })
+	if v, ok := s.(RetainedView); ok && v.MustPaceRetained(topic, fair.Nobody) {
+		v.PaceRetained(topic, fair.Nobody, func() bool { return true })
 	}
 }

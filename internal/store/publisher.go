@@ -5,8 +5,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 )
 
 // Publisher identifies who published a message. It comes from the authenticated connection and
@@ -48,19 +46,3 @@ func (p Publisher) Clone() Publisher {
 
 // OriginOf returns the Message.Origin for a client ID.
 func OriginOf(client string) uint64 { return xxhash.Sum64String(client) }
-
-// Holder returns the user against which a message of p counts; see package fair.
-func (p Publisher) Holder() string {
-	if p.Client == "" {
-		return fair.Nobody
-	}
-	return HolderOf(p.User)
-}
-
-// HolderOf returns the user against which the sessions of a principal count.
-func HolderOf(principal string) string {
-	if principal == ConsumerPrincipal || principal == AnyUser || principal == Importing {
-		return fair.Nobody
-	}
-	return principal
-}

@@ -70,6 +70,8 @@ type Sessions interface {
 	// CountSessions returns the number of persistent sessions. It omits the sessions with an expiry
 	// interval of 0, which only hold the will of a client.
 	CountSessions() int64
+	// Usage returns the live amounts that the users hold.
+	Usage() *Usage
 }
 
 // Session is the durable state of a persistent session.

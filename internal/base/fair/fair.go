@@ -146,37 +146,3 @@ func (u *Usage) checkLocked(user string, n, free int64) (room int64, err error) 
 	}
 	return room, nil
 }
-
-// Holder is a user and its part of what is in use. It is zero if no user stands out.
-type Holder struct {
-	User    string
-	Percent int
-}
-
-// Largest returns the user that holds most. u may be nil.
-func (u *Usage) Largest() (h Holder) {
-	if u == nil {
-		return h
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	most := u.total / notable
-	for _, n := range u.largest {
-		if held := min(u.heldLocked(n.hash), u.total); held > most {
-			most, h = held, Holder{n.user, int(100 * held / u.total)}
-		}
-	}
-	return h
-}
-
-// Clause returns an ending for a sentence about a resource, such as
-// `; user "pump" holds 80% of the sessions`. It is empty if h is zero.
-func (h Holder) Clause(resource string) string {
-	switch {
-	case h.Percent == 0:
-		return ""
-	case h.User == "":
-		return fmt.Sprintf("; anonymous clients hold %d%% of %s", h.Percent, resource)
-	}
-	return fmt.Sprintf("; user %.100q holds %d%% of %s", h.User, h.Percent, resource)
-}

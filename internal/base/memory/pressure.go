@@ -1,6 +1,7 @@
 // Package memory owns the memory budget of a broker. It finds out how much memory the machine
 // offers (machine.go), divides a limit among the buffers and caches (budget.go), and tells the
-// components when the process is close to that limit anyway (pressure.go, watch.go).
+// components when the process is close to that limit anyway (pressure.go, watch.go). It also
+// divides the free memory among the users (users.go).
 package memory
 
 import "sync/atomic"
@@ -18,7 +19,13 @@ const (
 )
 
 // Pressure holds the current level. It is safe for concurrent use. A nil Pressure is always Normal.
-type Pressure struct{ level atomic.Int32 }
+type Pressure struct {
+	// IsolateUsers limits each user to its share of the memory. It must be set before any use.
+	IsolateUsers bool
+
+	level atomic.Int32
+	users userMemory
+}
 
 // Level returns the current level.
 func (p *Pressure) Level() Level {

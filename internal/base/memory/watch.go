@@ -10,6 +10,7 @@ import (
 )
 
 const (
+	slowPercent = 80 // of the heap; see levelAt
 	// hysteresis is how far the use must fall below the threshold of a level before that level
 	// ends, in percent of the heap.
 	hysteresis = 5
@@ -26,7 +27,7 @@ func levelAt(percent int64) Level {
 	switch {
 	case percent >= 88:
 		return Refuse
-	case percent >= 80:
+	case percent >= slowPercent:
 		return Slow
 	case percent >= 70:
 		return Shrink
@@ -58,15 +59,19 @@ func Process(fresh bool) int64 {
 // Budget.Heap.
 func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
 	var lastHigh, nextFresh time.Time
+	var isDoubtful bool
+	p.users.ceiling.Store(heap * slowPercent / 100)
 	for {
 		// A broker that refuses work allocates little, so no collection might show that the cause
 		// is gone. Forced collections take at most a twentieth of the time.
 		from, now := p.Level(), time.Now()
-		fresh := from > Normal && now.After(nextFresh)
+		fresh := (from > Normal || isDoubtful) && now.After(nextFresh)
 		used := meter(fresh)
 		if fresh {
 			nextFresh = now.Add(max(time.Second, 20*time.Since(now)))
 		}
+		isDoubtful = p.IsolateUsers && p.users.observe(used, fresh)
+
 		percent := 100 * used / heap
 		to := max(levelAt(percent), min(from, levelAt(percent+hysteresis)))
 		if to > Normal {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -14,8 +15,9 @@ type details struct {
 	topic, filter string
 	rule          string // the rule that denied the operation
 	hint          string
-	user          string // the name with which a client has failed to log in
-	firstLevel    string // a first-level topic that cannot get a RocketMQ topic
+	user          string      // the name with which a client has failed to log in
+	firstLevel    string      // a first-level topic that cannot get a RocketMQ topic
+	holder        fair.Holder // of the resource that is full
 }
 
 func detailsOf(e *mqtt.Error) (d details) {
@@ -33,6 +35,8 @@ func detailsOf(e *mqtt.Error) (d details) {
 			d.hint = value
 		case "user":
 			d.user = value
+		case "holder":
+			d.holder, _ = e.LogFields[i+1].(fair.Holder)
 		case "err":
 			err, _ := e.LogFields[i+1].(error)
 			first, _ := errors.AsType[store.FirstLevelError](err)

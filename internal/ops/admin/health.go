@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
@@ -32,7 +33,29 @@ func (a *Admin) problems(now *sample) []Problem {
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
 		measured = append(measured, dropProblems(now, &before)...)
 	}
-	return a.opts.Problems.Report(a.opts.Ready(), measured)
+
+	notReady := a.opts.Ready()
+	all := a.opts.Problems.Report(notReady, measured)
+	if now.s != nil {
+		nameHolders(all, &now.s.Holders, notReady)
+	}
+	return all
+}
+
+// nameHolders adds the largest holder to each problem about a full resource. The sources leave it
+// out, because /readyz shows their texts to anyone.
+func nameHolders(all []Problem, holders *metrics.Holders, notReady error) {
+	byProblem := map[string]fair.Holder{
+		health.NotAcceptingClients.Name:  fair.HolderIn(notReady),
+		health.ConnectionsNearLimit.Name: holders.Connections,
+		health.MemoryShort.Name:          holders.Memory,
+		health.DiskNearlyFull.Name:       holders.Disk,
+	}
+	for i := range all {
+		if clause := byProblem[all[i].Name].Clause(); clause != "" {
+			all[i].Text = strings.TrimSuffix(all[i].Text, ".") + clause
+		}
+	}
 }
 
 // addProblemSources reports the problems that follow from the clients' events and waiting messages.
@@ -60,6 +83,8 @@ type dropCause struct {
 	what, hint string
 }
 
+var notRetained = metric("messages_dropped_total", "not_retained")
+
 // dropCauses omits expired messages. Their publishers asked for the expiry, and it is routine for
 // devices that sleep. It also omits messages that a client may not read.
 var dropCauses = []dropCause{
@@ -80,10 +105,7 @@ var dropCauses = []dropCause{
 	},
 	{metric("messages_dropped_total", "no_reader"), "that no member of a group may read", drop.NoReader.Remedy()},
 	{metric("messages_dropped_total", "unprintable"), "with control characters in the topic", drop.Unprintable.Remedy()},
-	{
-		metric("messages_dropped_total", "not_retained"), "delivered but not retained",
-		"raise maxRetainedTopicNum or maxRetainedBytes",
-	},
+	{notRetained, "delivered but not retained", "raise maxRetainedTopicNum or maxRetainedBytes"},
 	{metric("messages_dropped_total", "deleted"), "deleted while pending for a session", drop.NoSpace.Remedy()},
 	{
 		metric("rocketmq_dropped_qos0_messages_total"),
@@ -102,6 +124,9 @@ func dropProblems(now, before *sample) []Problem {
 		return nil
 	}
 	text := fmt.Sprintf("messages were dropped in the last %s: %s", seconds(now.at.Sub(before.at)), strings.Join(counts, ", "))
+	if notRetained(now.s) > notRetained(before.s) {
+		text += now.s.Holders.Retained.Clause()
+	}
 	return []Problem{health.MessagesDropped.New(text).WithHint(strings.Join(hints, "; "))}
 }
 

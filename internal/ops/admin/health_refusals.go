@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -71,6 +72,7 @@ type refusedClient struct {
 	reason, subject, hint string
 	user                  string
 	code                  mqtt.ReasonCode
+	holder                fair.Holder
 }
 
 // bannedHint is for the refusal of a banned client, whose log line has no hint.
@@ -123,7 +125,7 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 	if user := cmp.Or(d.user, truncate(r.Principal)); c.user != user {
 		c.user = cloneTruncated(user)
 	}
-	c.code = r.Error.Code
+	c.code, c.holder = r.Error.Code, d.holder
 	if c.code == mqtt.Banned {
 		c.hint = bannedHint
 	}
@@ -224,7 +226,7 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		text += "; one of them is " + who
 	}
 
-	p := kind.problem.New(text).WithHint(top.hint).WithLink("/activity?what=" + url.QueryEscape(kind.what))
+	p := kind.problem.New(text + top.holder.Clause()).WithHint(top.hint).WithLink("/activity?what=" + url.QueryEscape(kind.what))
 	p.Subject = top.asSubject()
 	return p, true
 }

@@ -121,10 +121,13 @@ func resultOfAction(e *admin.Event) node {
 }
 
 // fieldName matches the name of a log field in Event.About.
-var fieldName = regexp.MustCompile(`(^| )(ban|claims|err|filter|key|limit|messages|method|moreUnread|note|other|owner|rule|size|topic|waited)=`)
+var fieldName = regexp.MustCompile(
+	`(^| )(ban|claims|err|filter|holder|key|limit|messages|method|moreUnread|note|other|owner|rule|size|topic|waited)=`)
 
 // fieldTitles has the fields whose names mean nothing outside the log.
-var fieldTitles = map[string]string{"err": "", "note": "", "key": "setting: ", "claims": "claimed user: ", "moreUnread": "more unread: "}
+var fieldTitles = map[string]string{
+	"err": "", "note": "", "holder": "", "key": "setting: ", "claims": "claimed user: ", "moreUnread": "more unread: ",
+}
 
 // readableFields turns a text such as "topic=a err=b" into "topic: a · b".
 func readableFields(about string) string {

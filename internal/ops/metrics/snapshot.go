@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -35,6 +36,7 @@ type Sources struct {
 	RocketMQ    *RocketMQ     // nil with store=embedded
 
 	Certificates []Certificate
+	Holders      Holders
 
 	StoredSessions, OfflineSessions int64
 	DelayedMessages, DelayedBytes   int64
@@ -45,6 +47,9 @@ type Sources struct {
 	SurvivesPowerLoss bool  // acknowledged messages survive a power loss
 	Failed            bool  // the store has failed and accepts no more writes
 }
+
+// Holders lists the user that holds most of each resource. Problems name them, but no metric does.
+type Holders struct{ Connections, Memory, Retained, Disk fair.Holder }
 
 // RocketMQ holds the sources that exist only on RocketMQ.
 type RocketMQ struct {
@@ -66,6 +71,7 @@ type RocketMQ struct {
 type Snapshot struct {
 	Store      *local.Stats // nil on RocketMQ
 	OnRocketMQ bool
+	Holders    Holders
 
 	Consumers   int64 // the connected sessions of bridges, webhooks and the embedding program
 	ConsumerLag int64 // the largest lag of a bridge or webhook
@@ -88,7 +94,7 @@ func (s Sources) Snapshot() *Snapshot {
 		r.Nodes.Exchange = orZero(r.Nodes.Exchange)
 		s.RocketMQ = &r
 	}
-	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, series: map[string][]series{}}
+	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, Holders: s.Holders, series: map[string][]series{}}
 	snapshot.Consumers = int64(s.Clients.Consumers)
 	for i := range s.Bridges {
 		snapshot.ConsumerLag = max(snapshot.ConsumerLag, s.Bridges[i].Lag)

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -33,6 +34,8 @@ type Options struct {
 	Store  store.Store
 	Log    *throttle.Logger
 	Limits Limits
+	// IsolateUsers limits each user to its share of Limits.
+	IsolateUsers bool
 	// Now is the store's time, to which Clock converts the timestamps in topics.
 	Now   func() time.Time
 	Clock *store.Clock
@@ -120,11 +123,21 @@ func (s *Scheduler) Accept(m *store.Message, publisher, user string, done store.
 // Add stores d if the limits allow it, and then calls done. It sets d.Sequence.
 func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
 	d.Sequence = s.sequence.Add(1)
-	if err := s.admit(d.Size()); err != nil {
+	w := &write{s: s, user: fair.Nobody, size: d.Size(), done: done}
+	if s.opts.IsolateUsers {
+		w.user = d.Holder()
+	}
+
+	if err := w.reserveShare(); err != nil {
+		done.Appended(token, store.Position{Offset: -1}, fmt.Errorf("%w: %w", store.ErrDelayedQuota, err))
+		return
+	}
+	if err := s.admit(w.size); err != nil {
+		w.releaseShare()
 		done.Appended(token, store.Position{Offset: -1}, err)
 		return
 	}
-	s.opts.Store.Delay(d, &write{s, d.Size(), done}, token)
+	s.opts.Store.Delay(d, w, token)
 }
 
 // Publishers wait while this many messages or bytes are being written. Without that backpressure,
@@ -143,7 +156,11 @@ func (s *Scheduler) admit(size int64) error {
 		// Only a decision with nothing in flight is exact.
 		messages, bytes := s.opts.Store.CountDelayed()
 		if limit := s.opts.Limits; messages >= limit.Messages || bytes+size > limit.Bytes {
-			return fmt.Errorf("%w: %d are pending, with %d bytes", store.ErrDelayedQuota, messages, bytes)
+			full := &s.opts.Store.Usage().Delayed
+			if messages < limit.Messages {
+				full = &s.opts.Store.Usage().DelayedBytes
+			}
+			return full.Largest(resource).Attach(fmt.Errorf("%w: %d are pending, with %d bytes", store.ErrDelayedQuota, messages, bytes))
 		}
 		messages, bytes = messages+s.writing.Messages, bytes+s.writing.Bytes
 		if messages < s.opts.Limits.Messages && bytes+size <= s.opts.Limits.Bytes &&
@@ -162,8 +179,29 @@ func (s *Scheduler) admit(size int64) error {
 // write completes the write of one message.
 type write struct {
 	s    *Scheduler
+	user string // whose share it takes
 	size int64
 	done store.Completion
+}
+
+const resource = "the delayed messages"
+
+func (w *write) reserveShare() error {
+	usage, limits := w.s.opts.Store.Usage(), w.s.opts.Limits
+	if err := usage.Delayed.Reserve(w.user, 1, limits.Messages); err != nil {
+		return usage.Delayed.Largest(resource).Attach(err)
+	}
+	if err := usage.DelayedBytes.Reserve(w.user, w.size, limits.Bytes); err != nil {
+		usage.Delayed.Release(w.user, 1)
+		return usage.DelayedBytes.Largest(resource).Attach(err)
+	}
+	return nil
+}
+
+func (w *write) releaseShare() {
+	usage := w.s.opts.Store.Usage()
+	usage.Delayed.Release(w.user, 1)
+	usage.DelayedBytes.Release(w.user, w.size)
 }
 
 // Appended implements store.Completion.
@@ -174,6 +212,7 @@ func (w *write) Appended(token uint64, at store.Position, err error) {
 	s.writing.Bytes -= w.size
 	s.mu.Unlock()
 	s.written.Broadcast()
+	w.releaseShare()
 	if err == nil {
 		s.stats.Accepted.Add(1)
 	}

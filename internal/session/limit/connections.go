@@ -39,6 +39,8 @@ type Connections struct {
 	// MaxFailures is the number of consecutive authentication failures after which an address is
 	// throttled. Zero means no limit.
 	MaxFailures int
+	// IsolateUsers limits each user to its share of a Pool.
+	IsolateUsers bool
 
 	mu        sync.Mutex
 	addresses map[netip.Addr]*usage
@@ -50,11 +52,13 @@ type Connections struct {
 type Client struct {
 	Addr netip.AddrPort
 	User string
+	Pool *Pool // may be nil
 	Slot *Slot
 }
 
-// Slot records whether a connection is counted against the quotas. Connections.mu guards it.
-type Slot struct{ taken bool }
+// Slot records whether a connection is counted against the quotas, and in its pools.
+// Connections.mu guards it.
+type Slot struct{ taken, joined bool }
 
 type usage struct {
 	connections int
@@ -239,14 +243,18 @@ func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Er
 	return nil
 }
 
-// Release undoes Acquire if the connection was counted. It must not run concurrently with Acquire
-// for the same client.
+// Release undoes Join and Acquire, as far as they have counted the connection.
 func (g *Connections) Release(c Client) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if c.Slot.joined {
+		c.Slot.joined = false
+		c.Pool.add(c.User, -1)
+	}
+
 	if !c.Slot.taken {
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	c.Slot.taken = false
 	g.addresses[network(c.Addr)].connections--
 	if c.User != "" {

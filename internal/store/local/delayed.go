@@ -74,10 +74,10 @@ func (s *Store) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) boo
 }
 
 // CountDelayed implements store.Delays.
-func (s *Store) CountDelayed() (messages, bytes int64) { return s.view.tally.Delayed.Count() }
+func (s *Store) CountDelayed() (messages, bytes int64) { return s.view.tally.CountDelayed() }
 
 // TakeEarliest implements store.Delays.
-func (s *Store) TakeEarliest() int64 { return s.view.tally.Delayed.TakeEarliest() }
+func (s *Store) TakeEarliest() int64 { return s.view.tally.TakeEarliest() }
 
 // OwnsPartition returns true, because no other node shares the embedded store.
 func (s *Store) OwnsPartition(int) bool { return true }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -29,8 +28,8 @@ func retainedKey(name string) []byte { return retaindb.TopicKey(keyRetained, nam
 
 func retainedCountKey(first string) []byte { return append([]byte{keyRetainedCount}, first...) }
 
-// RoomToRetain implements store.Retained. Messages that have not reached the view yet are not
-// counted, so the limits can be exceeded by the messages that are in flight.
+// RoomToRetain implements store.Retained. Without IsolateUsers, the limits can be exceeded by the
+// messages that are in flight.
 func (s *Store) RoomToRetain(m *store.Message) error {
 	switch {
 	case len(m.Payload) == 0:
@@ -46,16 +45,27 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 		return store.ErrClosed
 	}
 	defer s.users.leave()
-	q := retaindb.Quota{Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes}
-	if q.HasRoom(recordSize(m), s.view.retained.Load(), s.view.retainedBytes.Load()) {
+	it := quotaItem(m)
+	if s.view.quota.TryAdmit(it) {
 		return nil
 	}
 	s.opts.BeforeWait()
-	err := q.Fits(s.view.db, retainedKey(m.Topic), retainedCountKey(topic.First(m.Topic)), recordSize(m), s.view.retainedBytes.Load())
+	err := s.view.quota.Admit(it)
 	if err != nil && !errors.Is(err, store.ErrQuota) {
 		return s.fail("read retained messages", err)
 	}
 	return err
+}
+
+func quotaItem(m *store.Message) retaindb.Item {
+	// Most messages get their Client only after the check.
+	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: recordSize(m) - int64(len(m.Client))}
+}
+
+// describeRetained implements retaindb.Quota.Describe.
+func (s *Store) describeRetained(_ pebble.Reader, value []byte) (retaindb.Item, error) {
+	_, p, err := parseStored(value, s.salt)
+	return quotaItem(&store.Message{Topic: p.rec.Topic, Payload: p.rec.Payload, Forward: p.rec.Forward, Publisher: p.rec.Publisher}), err
 }
 
 // MayHaveRetained implements store.Retained. Once a retained message has been published, it stays

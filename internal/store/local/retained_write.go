@@ -86,9 +86,6 @@ func (t *txn) expireRetained(h *header, body []byte) error {
 // writeRetained turns the collected changes into writes.
 func (t *txn) writeRetained() error {
 	list := t.retained.list
-	if len(list) == 0 {
-		return nil
-	}
 	slices.SortFunc(list, func(a, b retainedChange) int {
 		return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(a.offset, b.offset))
 	})
@@ -111,7 +108,8 @@ func (t *txn) writeRetained() error {
 
 // writeTopic applies the changes of one topic.
 func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
-	old, err := t.findRetained(it, &changes[0])
+	t.quota.NoteWritten(changes[0].topic)
+	old, oldValue, err := t.findRetained(it, &changes[0])
 	var last *retainedChange
 	for i, current := 0, old.offset; i < len(changes); i++ {
 		if c := &changes[i]; c.only < 0 || c.only == current {
@@ -124,7 +122,7 @@ func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
 	b := t.writeOnly()
 	if old.offset >= 0 {
 		t.state.retained, t.state.retainedBytes = t.state.retained-1, t.state.retainedBytes-old.size()
-		err = b.Delete(view.NumberKey(keyRetainedAt, old.offset, ""), nil)
+		err = errors.Join(t.countRetained(last.topic, oldValue, -1), b.Delete(view.NumberKey(keyRetainedAt, old.offset, ""), nil))
 		if last.value == nil {
 			err = errors.Join(err, b.Delete(last.key, nil))
 		}
@@ -133,19 +131,29 @@ func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
 		return err
 	}
 	t.state.retained, t.state.retainedBytes = t.state.retained+1, t.state.retainedBytes+int64(len(last.value))
-	return errors.Join(b.Set(last.key, last.value, nil),
+	return errors.Join(t.countRetained(last.topic, last.value, 1), b.Set(last.key, last.value, nil),
 		b.Set(view.NumberKey(keyRetainedAt, last.offset, ""), unsafeBytes(last.topic), nil))
 }
 
-// findRetained returns the header of the message that c replaces, or one with the offset -1.
-func (t *txn) findRetained(it *pebble.Iterator, c *retainedChange) (header, error) {
+// countRetained counts a stored message n times against its user.
+func (t *txn) countRetained(name string, value []byte, n int64) error {
+	if !t.quota.IsCounting(name) {
+		return nil
+	}
+	it, err := t.v.s.describeRetained(nil, value)
+	t.quota.Count(it, int64(len(value)), n)
+	return err
+}
+
+// findRetained returns the message that c replaces, or a header with the offset -1.
+func (t *txn) findRetained(it *pebble.Iterator, c *retainedChange) (header, []byte, error) {
 	if !it.SeekPrefixGE(c.key) {
-		return header{offset: -1}, it.Error()
+		return header{offset: -1}, nil, it.Error()
 	}
 	value, err := it.ValueAndErr()
 	h, ok := parseHeader(value, t.v.s.salt)
 	if err == nil && !ok {
 		err = fmt.Errorf("retained message of %q: %w", c.topic, store.ErrCorrupt)
 	}
-	return h, err
+	return h, value, err
 }

@@ -72,6 +72,9 @@ func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
 // CountSessions returns the number of persistent sessions.
 func (s *Store) CountSessions() int64 { return s.view.tally.Persistent() }
 
+// Usage implements store.Sessions.
+func (s *Store) Usage() *store.Usage { return &s.view.tally.Usage }
+
 // Bookmark returns a copy of the value of the last store.Bookmark change for q, or nil if there is
 // none. It reflects every change that completed before the call.
 func (s *Store) Bookmark(q store.Queue) (value []byte, err error) {

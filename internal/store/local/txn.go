@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -17,6 +18,7 @@ type txn struct {
 
 	unindexed *pebble.Batch // see writeOnly
 	retained  retainedChanges
+	quota     retaindb.Update
 }
 
 // txn starts a transaction. The previous one must be closed.
@@ -51,8 +53,12 @@ func (t *txn) writeOnly() *pebble.Batch {
 func (t *txn) commit(next, durable int64) error {
 	t.state.next, t.state.durable = next, durable
 	t.state.sessions = t.v.state.sessions + t.Sessions()
-	if err := t.writeRetained(); err != nil {
-		return err
+	if len(t.retained.list) > 0 {
+		t.quota.Begin(&t.v.quota)
+		defer t.quota.End()
+		if err := t.writeRetained(); err != nil {
+			return err
+		}
 	}
 	if t.Empty() && t.unindexed == nil {
 		t.v.state = t.state

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -21,6 +22,7 @@ type sessionView struct {
 	opts  *kv.OpenOptions
 	state viewState // as of the last applied batch; only the updating goroutine uses it
 	tally view.Tally
+	quota retaindb.Quota
 
 	retained, retainedBytes atomic.Int64 // copies of the state fields for other goroutines
 
@@ -90,6 +92,11 @@ func openView(s *Store) (*sessionView, error) {
 		return nil, err
 	}
 	v.db = db
+	v.quota = retaindb.Quota{
+		Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes, IsolateUsers: s.opts.IsolateUsers,
+		DB: db, Kind: keyRetained, CountKey: retainedCountKey, Describe: s.describeRetained,
+		Totals: func() (int64, int64) { return v.retained.Load(), v.retainedBytes.Load() },
+	}
 	err = errors.Join(v.readExtent(db), v.tally.Load(db))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the view in %s: %w", dir, err), db.Close())

@@ -3,54 +3,168 @@ package retaindb
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Quota limits retained messages. A zero field means no limit.
+// Quota limits the retained messages of a view, and divides the limits among the users. The
+// exported fields must be set before its first use. It is safe for concurrent use.
 type Quota struct {
-	Topics int64 // maximum number per first-level topic
-	Bytes  int64 // maximum total size
+	Topics int64 // maximum number per first-level topic, or 0 for no limit
+	Bytes  int64 // maximum total size, or 0 for no limit
+	// IsolateUsers limits each user to its share, if both limits are set.
+	IsolateUsers bool
+
+	DB       *pebble.DB
+	Kind     byte                      // see TopicKey
+	CountKey func(first string) []byte // returns the key of a first-level topic's counter
+	// Totals returns the number and size of the messages in the view.
+	Totals func() (messages, bytes int64)
+	// Describe decodes a stored message. The result may alias value.
+	Describe func(r pebble.Reader, value []byte) (Item, error)
+
+	updating sync.RWMutex // read-locked by each Update; precedes mu
+	mu       sync.Mutex
+	scopes   map[uint64]*scope // written with both locks held
+	inFlight reservations
 }
 
-// HasRoom reports whether a message of the given size fits regardless of its topic. The other
-// arguments are the number and total size of all retained messages. If HasRoom returns true, the
-// caller can skip Fits and its database reads.
-func (q Quota) HasRoom(size, messages, bytes int64) bool {
-	return (q.Bytes <= 0 || bytes+size <= q.Bytes) && (q.Topics <= 0 || messages < q.Topics)
+// Item is a retained message as the Quota sees it.
+type Item struct {
+	Topic string
+	User  string // see store.Publisher.Holder
+	Size  int64  // an estimate of the stored size, which is equal for equal messages
 }
 
-// Fits checks whether a message of the given size may be stored under key, replacing any existing
-// message. It returns store.ErrQuota if the message does not fit, or the error from reading r.
-// count is the key of the counter for the message's first-level topic. The last argument is the
-// total size of all retained messages. A message that is no larger than the one it replaces always
-// fits.
-func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error {
-	old, done, err := r.Get(key)
-	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
-		return err
+const resource = "the retained messages"
+
+func (q *Quota) isolates(it Item) bool {
+	return q.IsolateUsers && q.Topics > 0 && q.Bytes > 0 && it.User != fair.Nobody
+}
+
+// TryAdmit is Admit for a message that fits regardless of its topic and user. It does not read the
+// database. If it returns false, the caller has to call Admit.
+func (q *Quota) TryAdmit(it Item) bool {
+	if !q.isolates(it) {
+		messages, bytes := q.Totals()
+		return (q.Bytes <= 0 || bytes+it.Size <= q.Bytes) && (q.Topics <= 0 || messages < q.Topics)
 	}
-	isNew := err != nil
-	if !isNew {
-		size -= int64(len(old))
-		done.Close() //nolint:errcheck // cannot fail
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	messages, bytes := q.Totals()
+	need := amount{1, it.Size}
+	used := amount{messages, bytes}.plus(q.inFlight.total, 1).plus(need, 1)
+	if used.topics > q.Topics/2 || used.bytes > q.Bytes/2 {
+		return false
 	}
-	if q.Bytes > 0 && size > 0 && have+size > q.Bytes {
-		return fmt.Errorf("retained messages use %d bytes, and the limit is %d (maxRetainedBytes): %w", have, q.Bytes, store.ErrQuota)
-	}
-	if !isNew || q.Topics <= 0 {
-		return nil
-	}
-	n, err := kv.ReadCounter(r, count)
+	q.reserveLocked(it, need, q.leastRoom())
+	return true
+}
+
+// leastRoom returns how much any user may take while the limits are at most half used.
+func (q *Quota) leastRoom() amount {
+	return amount{fair.Room(q.Topics/2, q.Topics/2), fair.Room(q.Bytes/2, q.Bytes/2)}
+}
+
+// Admit checks whether a message may be retained, replacing any existing one. It returns
+// store.ErrQuota if the message does not fit, or the error from reading the database. A message
+// that is no larger than the one it replaces always fits.
+func (q *Quota) Admit(it Item) error {
+	// Read first, so that a message that reaches the view meanwhile is not missed.
+	q.mu.Lock()
+	inFlight := q.inFlight.total
+	q.mu.Unlock()
+	need, replaced, err := q.growth(it)
 	if err != nil {
 		return err
 	}
-	if n >= q.Topics {
-		return fmt.Errorf("this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum): %w",
-			n, q.Topics, store.ErrQuota)
+
+	var used amount
+	_, used.bytes = q.Totals()
+	if added := it.Size - replaced; q.Bytes > 0 && added > 0 && used.bytes+added > q.Bytes {
+		return q.refuse(allBytes, "retained messages use %d bytes, and the limit is %d (maxRetainedBytes)", used.bytes, q.Bytes)
 	}
-	return nil
+	if first := topic.First(it.Topic); need.topics > 0 && q.Topics > 0 {
+		used.topics, err = kv.ReadCounter(q.DB, q.CountKey(first))
+		if err != nil {
+			return err
+		}
+		if used.topics >= q.Topics {
+			return q.refuse(first, "this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum)",
+				used.topics, q.Topics)
+		}
+	}
+
+	if !q.isolates(it) || need.bytes <= 0 {
+		return nil
+	}
+	return q.admitShare(it, need, used.plus(inFlight, 1).plus(need, 1))
+}
+
+// growth returns what a message adds to the view, and the stored size of the one that it replaces.
+func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
+	value, done, err := q.DB.Get(TopicKey(q.Kind, it.Topic))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return amount{1, it.Size}, 0, nil
+	} else if err != nil {
+		return need, 0, err
+	}
+	defer done.Close() //nolint:errcheck // cannot fail
+
+	var old Item
+	if q.isolates(it) {
+		old, err = q.Describe(q.DB, value)
+	}
+	return amount{0, it.Size - old.Size}, int64(len(value)), err
+}
+
+// refuse returns the error for a full scope.
+func (q *Quota) refuse(name, format string, args ...any) error {
+	usage, _ := q.usageOf(name) // without it, the error only lacks the largest holder
+	return usage.Largest(resource).Attach(fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), store.ErrQuota))
+}
+
+// admitShare checks that the user may take what the message needs. used includes that.
+func (q *Quota) admitShare(it Item, need, used amount) (err error) {
+	var topics, bytes *fair.Usage
+	if need.topics > 0 && used.topics > q.Topics/2 {
+		topics, err = q.usageOf(topic.First(it.Topic))
+	}
+	if err == nil && used.bytes > q.Bytes/2 {
+		bytes, err = q.usageOf(allBytes)
+	}
+	if err != nil {
+		return err
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.expireLocked()
+	// A message to the same topic that is still in flight has paid for part of this one.
+	room, more := q.leastRoom(), need.plus(q.inFlight.byTopic[hashOf(it.Topic)].amount, -1)
+	if topics != nil {
+		room.topics, err = checkShare(topics, it.User, more.topics, q.Topics, "maxRetainedTopicNum")
+	}
+	if err == nil && bytes != nil {
+		room.bytes, err = checkShare(bytes, it.User, more.bytes, q.Bytes, "maxRetainedBytes")
+	}
+	if err == nil {
+		q.reserveLocked(it, need, room)
+	}
+	return err
+}
+
+func checkShare(usage *fair.Usage, user string, n, limit int64, key string) (room int64, err error) {
+	free := limit - usage.Total()
+	if err := usage.Check(user, n, free); err != nil {
+		return 0, usage.Largest(resource).Attach(fmt.Errorf("%w (%s): %w", err, key, store.ErrQuota))
+	}
+	return fair.Room(usage.Held(user), free), nil
 }

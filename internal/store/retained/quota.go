@@ -1,14 +1,14 @@
 package retained
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
 // CheckQuota returns an error that wraps store.ErrQuota if retaining m would exceed a limit.
-// Records that have not reached the view yet are not counted, so concurrent publishes on any node
-// can overshoot the limits.
+// Concurrent publishes can overshoot the limits.
 func (v *View) CheckQuota(m *store.Message) error {
 	if len(m.Payload) == 0 {
 		return nil
@@ -18,17 +18,49 @@ func (v *View) CheckQuota(m *store.Message) error {
 		return err
 	}
 	defer done()
-	return v.quota().Fits(v.db, retaindb.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), quotaSize(m), v.stats.Bytes.Load())
+	return v.quota.Admit(quotaItem(m))
 }
 
-// HasRoom reports whether m is certainly within the limits. Unlike CheckQuota, it does not read the
+// HasRoom is CheckQuota for a message that is certainly within the limits. It does not read the
 // database.
 func (v *View) HasRoom(m *store.Message) bool {
-	return v.quota().HasRoom(quotaSize(m), v.stats.Messages.Load(), v.stats.Bytes.Load())
+	return len(m.Payload) == 0 || v.quota.TryAdmit(quotaItem(m))
 }
 
-func (v *View) quota() retaindb.Quota {
-	return retaindb.Quota{Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes}
+// IsWindowFull is retaindb.Quota.IsWindowFull.
+func (v *View) IsWindowFull(user string) bool { return v.quota.IsWindowFull(user) }
+
+func (v *View) initQuota() {
+	v.quota = retaindb.Quota{
+		Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes, IsolateUsers: v.opts.IsolateUsers,
+		DB: v.db, Kind: keyRetained, CountKey: countKey,
+		Totals: func() (int64, int64) { return v.stats.Messages.Load(), v.stats.Bytes.Load() },
+		Describe: func(r pebble.Reader, value []byte) (retaindb.Item, error) {
+			var e entry
+			if err := e.decode(value); err != nil {
+				return retaindb.Item{}, err
+			}
+			return e.quotaItem(r)
+		},
+	}
 }
 
-func quotaSize(m *store.Message) int64 { return int64(len(m.Payload) + len(m.Topic) + len(m.Forward)) }
+func quotaItem(m *store.Message) retaindb.Item {
+	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: int64(len(m.Payload) + len(m.Topic) + len(m.Forward))}
+}
+
+func (e *entry) quotaItem(r pebble.Reader) (retaindb.Item, error) {
+	annotation, err := annotationOf(r, &e.rec.Record)
+	by, _ := parseAnnotation(annotation)
+	return quotaItem(&store.Message{Topic: e.rec.Topic, Payload: e.rec.Payload, Forward: e.rec.Forward, Publisher: by}), err
+}
+
+// charge counts e, which may be nil, n times against its user. Its publisher must be in the view.
+func (t *txn) charge(e *entry, n int64) error {
+	if e == nil || e.kind() != keyRetained || !t.quota.IsCounting(e.rec.Topic) {
+		return nil
+	}
+	it, err := e.quotaItem(t.Batch())
+	t.quota.Count(it, e.size(), n)
+	return err
+}

@@ -1,7 +1,6 @@
 package retained
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -56,6 +55,7 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		v.opts.Logger.Warn("skipping an unreadable record in the retained message log", "queue", t.q, "offset", en.Offset, "err", err)
 		return nil
 	}
+	t.quota.NoteWritten(e.rec.Topic)
 	v.notePublishTime(e.rec.time)
 	t.qu.history.add(e, now)
 	if e.rec.rewritten {
@@ -77,7 +77,7 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		// rewrite the tombstone, or the older record could outlive it in the log
 		if prev.kind() == keyTombstone && e.kind() == keyRetained {
 			prev.offset = lost
-			return t.put(prev, prev)
+			return t.put(prev, prev, nil)
 		}
 		return nil
 	case same:
@@ -85,10 +85,10 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		// A message and the tombstone of its expiry have the same position. The log decides between
 		// them, and Sweep removes the message again if it has really expired.
 		if prev.kind() != e.kind() {
-			return errors.Join(t.put(prev, e), t.putPublisher(prev, e, en.Annotation))
+			return t.put(prev, e, en.Annotation)
 		}
 		e.raw = prev.raw // only the record's offset and store time are new
-		return errors.Join(t.put(prev, e), t.putPublisher(prev, prev, en.Annotation))
+		return t.put(prev, e, en.Annotation)
 	}
 	if prev != nil {
 		e.before = prev.nextBefore(&e.rec)
@@ -100,7 +100,7 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		rec.Order.Time = e.rec.time
 		v.opts.Late(&rec)
 	}
-	return errors.Join(t.put(prev, e), t.putPublisher(prev, e, en.Annotation))
+	return t.put(prev, e, en.Annotation)
 }
 
 // Watch registers the positions at which subscriptions start; see Options.Late.

@@ -1,6 +1,9 @@
 package retained
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // Begin must be called when queue q has been read to its end after Open or Rebuild.
 func (v *View) Begin(q int) error {
@@ -19,7 +22,7 @@ func (v *View) Begin(q int) error {
 				return nil
 			// other nodes were running, and would have rewritten the entry if it were still current
 			case found:
-				return t.drop(e)
+				return errors.Join(t.charge(e, -1), t.drop(e))
 			}
 			return t.markLost(e)
 		})
@@ -34,7 +37,7 @@ func (v *View) Begin(q int) error {
 func (t *txn) markLost(e *entry) error {
 	prev := *e
 	e.offset = lost
-	return t.put(&prev, e)
+	return t.put(&prev, e, nil)
 }
 
 // Rebuild makes the view reread queue q, starting at the given offset, after the queue has been

@@ -124,6 +124,6 @@ func (v *View) expire(e *entry) error {
 		if err := tomb.rec.decode(tomb.raw); err != nil {
 			return err
 		}
-		return t.put(current, &tomb)
+		return t.put(current, &tomb, nil)
 	})
 }

@@ -20,6 +20,7 @@ type txn struct {
 	qu queue // the queue's state as of this transaction
 
 	counts map[string]int64 // by first-level topic, the uncommitted change in its message count
+	quota  retaindb.Update
 }
 
 // write runs f in a transaction on queue q, and commits it if f succeeds.
@@ -37,6 +38,8 @@ func (v *View) write(q int, f func(t *txn) error) error {
 	defer v.readMu[q].Unlock()
 	t := &txn{Txn: view.Begin(v.db), v: v, q: q, qu: v.queues[q], counts: map[string]int64{}}
 	defer t.Close()
+	t.quota.Begin(&v.quota)
+	defer t.quota.End()
 	if err := f(t); err != nil {
 		return err
 	}
@@ -88,7 +91,12 @@ func (t *txn) get(name string) (*entry, error) {
 }
 
 // put replaces the entry prev, which may be nil, with e, and updates the indexes and counters.
-func (t *txn) put(prev, e *entry) error {
+// annotation is nil unless e comes from a record that has one.
+func (t *txn) put(prev, e *entry, annotation []byte) error {
+	return errors.Join(t.charge(prev, -1), t.putEntry(prev, e), t.putPublisher(prev, e, annotation), t.charge(e, 1))
+}
+
+func (t *txn) putEntry(prev, e *entry) error {
 	name, value := e.rec.Topic, e.value()
 	if prev != nil && prev.kind() == e.kind() && e.kind() == keyRetained {
 		return t.replace(prev, e, value)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
 // Options configure a View. Dir, Queues, Now and Logger are required. For the other fields, a zero
@@ -27,6 +28,8 @@ type Options struct {
 	MaxTopics int64         // maximum number of retained messages per first-level topic [no limit]
 	MaxBytes  int64         // maximum total size of the retained messages [no limit]
 	KeepFor   time.Duration // how long retained messages are kept [forever]
+	// IsolateUsers limits each user to its share of MaxTopics and MaxBytes.
+	IsolateUsers bool
 
 	// Late is called when a message becomes its topic's retained message after a higher position
 	// has already been passed to View.Watch. A subscription that starts at that position has
@@ -50,6 +53,7 @@ type View struct {
 	opts  Options
 	db    *pebble.DB
 	stats Stats
+	quota retaindb.Quota
 
 	latest atomic.Int64 // the highest publish time read so far
 	copies atomic.Int64 // see Copies
@@ -114,6 +118,7 @@ func Open(o Options) (*View, error) {
 
 func (v *View) load(db *pebble.DB) error {
 	v.db = db
+	v.initQuota()
 	v.stats.Messages.Store(0)
 	v.stats.Bytes.Store(0)
 	for q := range v.queues {

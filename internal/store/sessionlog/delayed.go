@@ -105,10 +105,10 @@ func (v *localView) resolveSpent(d *store.Delayed) error {
 }
 
 // CountDelayed implements store.Delays.
-func (v *localView) CountDelayed() (messages, bytes int64) { return v.tally.Delayed.Count() }
+func (v *localView) CountDelayed() (messages, bytes int64) { return v.tally.CountDelayed() }
 
 // TakeEarliest implements store.Delays.
-func (v *localView) TakeEarliest() int64 { return v.tally.Delayed.TakeEarliest() }
+func (v *localView) TakeEarliest() int64 { return v.tally.TakeEarliest() }
 
 // OwnsPartition implements store.Delays. A rendezvous hash chooses among the live nodes, except
 // those of legacy versions. The node table of an unavailable queue is stale, so the first available

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -164,27 +162,11 @@ func IncomingState(r pebble.Reader, client string, id uint16) (pending store.Int
 	return pending, value != nil, err
 }
 
-// DelayedTally counts the delayed messages of a view, and notes when new ones are due.
-type DelayedTally struct {
-	messages, bytes atomic.Int64
-
-	mu       sync.Mutex
-	earliest earliestDue
-}
-
-// delayedDelta is a transaction's effect on a DelayedTally.
-type delayedDelta struct {
-	messages, bytes int64
-	earliest        earliestDue
-}
-
-func (d *delayedDelta) add(key string, n int64) {
-	_, due, size := store.SplitDelayedKey(key)
-	d.messages += n
-	d.bytes += n * size
-	if n > 0 {
-		d.earliest.note(due)
-	}
+// delayedHolder returns the user against which the delayed message with a principal counts.
+func delayedHolder(principal string) string {
+	in := Decoder{B: []byte(principal)}
+	d := store.Delayed{Publisher: in.String(), User: in.String()}
+	return d.Holder()
 }
 
 // earliestDue is the earliest of a possibly empty set of due times.
@@ -199,22 +181,13 @@ func (e *earliestDue) note(due int64) {
 	}
 }
 
-func (t *DelayedTally) add(d *delayedDelta) {
-	t.messages.Add(d.messages)
-	t.bytes.Add(d.bytes)
-	if !d.earliest.ok {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.earliest.note(d.earliest.due)
+// CountDelayed implements store.Delays.CountDelayed.
+func (t *Tally) CountDelayed() (messages, bytes int64) {
+	return t.Usage.Delayed.Total(), t.Usage.DelayedBytes.Total()
 }
 
-// Count implements store.Delays.CountDelayed.
-func (t *DelayedTally) Count() (messages, bytes int64) { return t.messages.Load(), t.bytes.Load() }
-
 // TakeEarliest implements store.Delays.TakeEarliest.
-func (t *DelayedTally) TakeEarliest() int64 {
+func (t *Tally) TakeEarliest() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.earliest.ok {

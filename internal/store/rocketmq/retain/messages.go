@@ -47,6 +47,8 @@ type Limits struct {
 	MaxTopics int64         // number of retained topics under one first-level topic
 	MaxBytes  int64         // total size of all retained messages
 	KeepFor   time.Duration // how long each retained message is kept
+
+	IsolateUsers bool // limits each user to its share
 }
 
 // Options configures Messages. All fields except Limits are required.
@@ -111,7 +113,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
 		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor, ViewBytes: o.ViewBytes,
-		Late: l.notifyLate, Now: l.now, Elapsed: o.Producer.Elapsed, Failed: l.fail, Logger: o.Logger,
+		Late: l.notifyLate, Now: l.now, Elapsed: o.Producer.Elapsed, Failed: l.fail, Logger: o.Logger, IsolateUsers: o.IsolateUsers,
 	})
 	if err != nil {
 		return nil, err

@@ -29,20 +29,20 @@ const (
 )
 
 // MustPaceRetained implements store.RetainedView.
-func (l *Messages) MustPaceRetained(topic string) bool {
+func (l *Messages) MustPaceRetained(topic, user string) bool {
 	if l == nil {
 		return false
 	}
 	lag, own := l.queues[l.view.QueueOf(topic)].Backlog()
-	return own >= fullWindow || (own >= smallWindow && lag > targetLag)
+	return own >= fullWindow || (own >= smallWindow && lag > targetLag) || l.view.IsWindowFull(user)
 }
 
 // PaceRetained implements store.RetainedView. It polls, so that the publishers do not all resume at
 // the same moment.
-func (l *Messages) PaceRetained(topic string, keepWaiting func() bool) {
+func (l *Messages) PaceRetained(topic, user string, keepWaiting func() bool) {
 	l.opts.Stats.RetainedPaced.Add(1)
 	began := time.Now()
-	for poll := minPacePoll; keepWaiting() && l.MustPaceRetained(topic); poll = min(2*poll, maxPacePoll) {
+	for poll := minPacePoll; keepWaiting() && l.MustPaceRetained(topic, user); poll = min(2*poll, maxPacePoll) {
 		if time.Since(began) >= maxPace || !syncutil.Sleep(l.ctx, poll) {
 			return
 		}

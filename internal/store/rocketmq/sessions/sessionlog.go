@@ -371,3 +371,6 @@ func (l *sessionLog) Clustered() bool { return true }
 
 // CountSessions implements store.Sessions.
 func (l *sessionLog) CountSessions() int64 { return l.Tally().Persistent() }
+
+// Usage implements store.Sessions.
+func (l *sessionLog) Usage() *store.Usage { return &l.Tally().Usage }

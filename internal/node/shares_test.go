@@ -1,0 +1,242 @@
+package node_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// fleetSettings returns the settings for the isolated users pump and meter, followed by more.
+func fleetSettings(t *testing.T, more ...string) []string {
+	hash, err := auth.HashPassword("secret", 1)
+	testutil.Must(t, err)
+	path := filepath.Join(t.TempDir(), "passwords")
+	testutil.Must(t, os.WriteFile(path, []byte("pump:"+hash+"\nmeter:"+hash+"\n"), 0o600))
+	return append([]string{"passwordFile=" + path, "isolateUsers=true", "delayedPublish=true"}, more...)
+}
+
+func asDevice(user string) mqtttest.Option {
+	return func(p *mqtt.Connect) {
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte(user), true, []byte("secret")
+	}
+}
+
+// A grab asks for units of a resource all at once, under new names, and returns how many it got.
+type grab func(n *simulated, user, prefix string, units int) int
+
+func grabClients(refusal mqtt.ReasonCode, options ...mqtttest.Option) grab {
+	return func(n *simulated, user, prefix string, units int) (got int) {
+		clients := make([]*mqtttest.Client, units)
+		for i := range clients {
+			clients[i] = n.Dial(mqtt.V5)
+		}
+		for i, c := range clients { // Conn.Send does not wait for the node
+			hello := mqtttest.Hello(fmt.Sprint(user, prefix, i), options...)
+			asDevice(user)(hello)
+			testutil.Must(n.t, c.Conn.Send(hello))
+		}
+
+		for _, c := range clients {
+			switch code := mqtttest.Expect[mqtt.Connack](c).Code; code {
+			case mqtt.Success:
+				got++
+			case refusal:
+				c.Drop()
+			default:
+				n.t.Errorf("refused with %v, want %v", code, refusal)
+			}
+		}
+		return got
+	}
+}
+
+func grabMessages(root string, retain bool, size int) grab {
+	return func(n *simulated, user, prefix string, units int) (got int) {
+		c, branch := n.Connect(user, asDevice(user)), root+user+prefix
+		defer c.Disconnect()
+		var packets []wire.Packet
+		for i := range units {
+			p := c.Message(fmt.Sprint(branch, "/", i), strings.Repeat("x", size), 1)
+			p.Retain, packets = retain, append(packets, p)
+		}
+		c.MustSend(packets...)
+
+		for range units {
+			if code := mqtttest.Expect[mqtt.Ack](c).Code; code < mqtt.UnspecifiedError {
+				got++
+			} else if retain || code != mqtt.QuotaExceeded {
+				n.t.Errorf("refused with %v", code)
+			}
+		}
+		if retain {
+			var err error
+			got, err = n.admin().CountRetained(branch + "/#")
+			testutil.Must(n.t, err)
+		}
+		return got
+	}
+}
+
+// sharedLimit has room for 20 units.
+type sharedLimit struct {
+	setting string
+	grab    grab
+	problem *health.Kind
+}
+
+func storedLimits() []sharedLimit {
+	return []sharedLimit{
+		{"maxSessions=20", grabClients(mqtt.QuotaExceeded, mqtttest.Persistent), health.ConnectsRefused},
+		{"maxRetainedTopicNum=20", grabMessages("fleet/", true, 1), health.MessagesDropped},
+		{"maxDelayedMessages=20", grabMessages("$delayed/3600/fleet/", false, 1), health.PublishesRefused},
+		{"maxRetainedBytes=1MB", grabMessages("fleet/", true, 51_000), health.MessagesDropped},
+		{"maxDelayedBytes=20KB", grabMessages("$delayed/3600/fleet/", false, 990), health.PublishesRefused},
+	}
+}
+
+func (l sharedLimit) expect(n *simulated, user, prefix string, units, want int) {
+	n.t.Helper()
+	if got := l.grab(n, user, prefix, units); got != want {
+		n.t.Errorf("%s got %d of %d units, want %d", user, got, units, want)
+	}
+}
+
+func (s *simulated) expectHolder(kind *health.Kind, user string) {
+	s.t.Helper()
+	all := s.admin().Overview().Problems
+	names := func(p health.Problem) bool {
+		return p.Is(kind) && strings.Contains(p.Text, fmt.Sprintf("user %q holds", user))
+	}
+	if !slices.ContainsFunc(all, names) {
+		s.t.Errorf("%s does not name %s: %+v", kind.Name, user, all)
+	}
+}
+
+func TestShareOutlastsRestart(t *testing.T) {
+	for _, l := range storedLimits() {
+		testutil.Simulate(t, l.setting, func(t *testing.T) {
+			cfg := nodetest.Config(t, "", fleetSettings(t, l.setting, "flushDiskType=ASYNC_FLUSH")...)
+			n := &simulated{t: t, harness: nodetest.Start(t, cfg, nodetest.Options{})}
+			l.expect(n, "pump", "a", 30, 16)
+			n.expectHolder(l.problem, "pump")
+
+			n.Stop()
+			n.harness = nodetest.Start(t, cfg, nodetest.Options{})
+			l.expect(n, "pump", "b", 3, 0)
+			l.expect(n, "meter", "a", 3, 3)
+		})
+	}
+}
+
+func TestShareSpansNodes(t *testing.T) {
+	for _, l := range testutil.Sample(2, storedLimits()) {
+		testutil.Simulate(t, l.setting, func(t *testing.T) {
+			cluster, settings := startUnevenCluster(t), fleetSettings(t, l.setting)
+			a, b := cluster.start(0, settings...).simulated, cluster.start(0, settings...).simulated
+			l.expect(a, "pump", "a", 6, 6)
+			l.expect(b, "pump", "b", 6, 6)
+			l.expect(a, "pump", "c", 20, 4)
+			l.expect(b, "pump", "d", 20, 0)
+			l.expect(cluster.start(0, settings...).simulated, "pump", "e", 2, 0)
+			l.expect(b, "meter", "a", 3, 3)
+			b.expectHolder(l.problem, "pump")
+		})
+	}
+}
+
+func TestFullLimitNamesItsHolder(t *testing.T) {
+	for _, l := range append(storedLimits(), sharedLimit{"maxConn=20", grabClients(mqtt.ServerBusy), health.ConnectsRefused}) {
+		testutil.Simulate(t, l.setting, func(t *testing.T) {
+			n := simulate(t, fleetSettings(t, l.setting, "isolateUsers=false")...)
+			l.expect(n, "pump", "a", 20, 20)
+			l.expect(n, "meter", "a", 10, 0)
+			n.expectHolder(l.problem, "pump")
+			if l.setting == "maxConn=20" {
+				n.expectHolder(health.ConnectionsNearLimit, "pump")
+				n.expectHolder(health.NotAcceptingClients, "pump")
+			}
+		})
+	}
+}
+
+func TestConnectionShareAllowsTakeovers(t *testing.T) {
+	for _, settings := range []string{"maxConn=20", "mqttPort=off listener.field.port=1883 listener.field.maxConn=20"} {
+		testutil.Simulate(t, settings, func(t *testing.T) {
+			n, l := simulate(t, fleetSettings(t, strings.Fields(settings)...)...), sharedLimit{grab: grabClients(mqtt.ServerBusy)}
+			old := n.Connect("pump", asDevice("pump"))
+			l.expect(n, "pump", "a", 18, 15)
+			other := n.Connect("meter", asDevice("meter")) // now pump is above its share
+
+			again := n.Connect("pump", asDevice("pump"))
+			old.Drop()
+			other.Disconnect()
+			l.expect(n, "pump", "b", 1, 0)
+			again.Disconnect()
+			l.expect(n, "pump", "c", 2, 1)
+		})
+	}
+}
+
+func TestSessionShareAllowsWhatExists(t *testing.T) {
+	testutil.Simulate(t, "standalone", func(t *testing.T) {
+		l, pump := storedLimits()[0], asDevice("pump")
+		n := simulate(t, fleetSettings(t, l.setting)...)
+		l.expect(n, "pump", "a", 16, 16)
+		l.expect(n, "meter", "a", 2, 2)
+		l.expect(n, "pump", "a", 16, 16)
+		n.Connect("pumpa0", pump, mqtttest.Persistent, func(p *mqtt.Connect) { p.CleanStart = true })
+
+		// The session that only holds a will is no way around the share.
+		clean := n.Connect("pumpb0", pump, withOfflineWill)
+		l.expect(n, "pump", "b", 1, 0)
+		clean.Ping()
+
+		n.Connect("pumpa0", pump).Disconnect()
+		n.Connect("pumpa1", pump).Disconnect()
+		l.expect(n, "pump", "c", 3, 1)
+	})
+}
+
+func TestRetainedShareAllowsWhatDoesNotGrow(t *testing.T) {
+	onBothStores(t, func(t *testing.T, start func(...string) *simulated) {
+		n := start(fleetSettings(t, "maxRetainedBytes=1MB")...)
+		for i, step := range []struct {
+			user, topic string
+			kilobytes   int
+			fits        bool
+		}{
+			{"pump", "t/1", 900, false},
+			{"pump", "t/1", 400, true},
+			{"pump", "t/2", 400, true},
+			{"meter", "t/3", 100, true}, // now pump is above its share
+			{"pump", "t/1", 400, true},
+			{"pump", "t/1", 401, false},
+			{"pump", "t/1", 399, true},
+			{"pump", "t/4", 1, false},
+			{"meter", "t/1", 399, true}, // the message changes hands
+			{"pump", "t/4", 1, true},
+			{"pump", "t/4", 300, false},
+			{"pump", "t/2", 0, true},
+			{"pump", "t/4", 300, true},
+		} {
+			before := n.Node().Metric("messages_dropped_total")
+			n.Connect(step.user, asDevice(step.user)).PublishRetained(step.topic, strings.Repeat("x", step.kilobytes<<10), 1)
+			time.Sleep(time.Second / 10)
+			if fits := n.Node().Metric("messages_dropped_total") == before; fits != step.fits {
+				t.Fatalf("step %d: %+v", i, step)
+			}
+		}
+	})
+}
