@@ -124,6 +124,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.amend(rand.NewPCG(seed, 0x1057), with, without, []feature{
 		{"wrong-clocks", 50, 0, (*generator).addWrongClocks},
 		{"lost-clients", 60, 0, (*generator).addLostClients},
+		{"isolation", 40, 0, (*generator).addIsolation},
 	})
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g

@@ -96,6 +96,7 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 		found = check(&w.history)
 		if found == nil {
 			w.auditExpiry()
+			w.auditShares()
 		}
 	})
 	testutil.Must(t, os.RemoveAll(dir))

@@ -344,3 +344,32 @@ func TestRetainedQuota(t *testing.T) {
 		t.Error("the message over the quota was retained")
 	}
 }
+
+// A user that floods two nodes at once gets one share, although neither knows what the other has
+// in flight.
+func TestRetainedShareOnTwoNodes(t *testing.T) {
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
+	var clients [2]*mqtttest.Async
+	box := &mqtttest.Inbox{}
+	for i := range clients {
+		n := node(t, c, "enableMetaModule=true", "maxRetainedTopicNum=200", "isolateUsers=true")
+		clients[i] = mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("greedy-", i), box)
+	}
+	var results []<-chan mqtttest.Result
+	for i := range 400 {
+		results = append(results, clients[i%2].Retain(fmt.Sprint("share-retained/", i), "x", 1))
+	}
+	for _, r := range results {
+		testutil.Must(t, mqtttest.Wait(r, "a retained publish"))
+	}
+
+	// Retained messages arrive in the order of their filters.
+	clients[0].MustRetain(t, "share-retained-end", "end", 1)
+	testutil.Must(t, clients[0].Subscribe(1, "share-retained/#", "share-retained-end"))
+	_, err := box.Await("end")
+	testutil.Must(t, err)
+	if got := box.Count("x"); got < 160 || got >= 190 {
+		t.Errorf("%d of 200 messages are retained, want about 160", got)
+	}
+}

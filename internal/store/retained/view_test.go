@@ -370,6 +370,34 @@ func TestQuota(t *testing.T) {
 	check(t, v.CheckQuota(&store.Message{Topic: "a/3", Payload: []byte("y")}))
 }
 
+func TestShareIsFreedWithoutARecord(t *testing.T) {
+	for name, remove := range map[string]func(*View) error{
+		"expired": func(v *View) error { _, err := v.Sweep(""); return err },
+		"skipped": func(v *View) error { return errors.Join(v.SkipTo(0, 10), v.Begin(0)) },
+	} {
+		w, by := newWorld(t), store.NewPublisher("c", "pump")
+		v := w.node(Options{MaxTopics: 5, MaxBytes: 1000, KeepFor: time.Hour, IsolateUsers: true})
+		for i := range 4 {
+			w.append(w.rec(fmt.Sprint("a/", i), "x", 1, int64(i)))
+			w.log[i].Annotation = Annotation(by)
+		}
+		fits := func(i int) bool {
+			return v.CheckQuota(&store.Message{Topic: fmt.Sprint("a/new/", i), Payload: []byte("x"), Publisher: by}) == nil
+		}
+		if w.read(v); fits(0) {
+			t.Errorf("%s: the user has passed its share", name)
+		}
+
+		w.now += 3600_000
+		check(t, remove(v))
+		for i := range 5 {
+			if got := fits(i); got != (i < 4) {
+				t.Errorf("%s: message %d fits: %t", name, i, got)
+			}
+		}
+	}
+}
+
 // An expired message is not returned and is swept. An older message does not replace it.
 func TestExpiry(t *testing.T) {
 	w := newWorld(t)
