@@ -191,6 +191,10 @@ login=file,users
 passwordFile=passwords
 aclFile=acl
 
+# No user can use up a shared limit, or delete another user's session. Each gets at most 80%% of a
+# limit, so give every device its own user.
+isolateUsers=true
+
 # The console and the HTTP API. Add users with "rocketmqtt passwd --role viewer FILE NAME".
 consolePort=9091
 consoleUsers=console-users
@@ -203,8 +207,15 @@ const aclTemplate = `# Written by rocketmqtt init. Whatever no line allows is de
 # Every user has its own branch. %%u stands for the user name.
 pattern readwrite devices/%%u/#
 
-# This user may use all topics, and read the broker's statistics.
+# A member of a shared subscription group takes messages away from the others, so joining needs
+# permission. To admit a worker, add lines like these at the end of this file:
+#   user worker
+#   topic consume $share/workers/devices/#
+pattern deny $share/#
+
+# This user may use all topics, read the broker's statistics, and join any group.
 user %s
 topic readwrite #
 topic read $SYS/#
+topic read $share/#
 `

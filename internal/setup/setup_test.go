@@ -73,6 +73,9 @@ func TestGenerateAndRenew(t *testing.T) {
 	if len(report.Warnings) > 0 || cfg.Store.DataDir != dataDir {
 		t.Errorf("warnings %q, dataDir %q", report.Warnings, cfg.Store.DataDir)
 	}
+	if !cfg.Quotas.IsolateUsers {
+		t.Error("isolateUsers is off")
+	}
 	for _, l := range cfg.AllListeners() {
 		if !l.TLS.Enabled || l.AllowAnonymous || l.ACLFile == "" {
 			t.Errorf("listener %s is not secured", l.Name)
