@@ -107,9 +107,12 @@ func p2pFilters(client string) []string {
 func (az *authorizer) maySubscribe(filter string) bool {
 	d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter)
 	if !d.Allowed {
-		az.report(msgSubscriptionRefused, &mqtt.Error{
-			Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", ruleSource(d)},
-		})
+		about := []any{"filter", filter, "rule", ruleSource(d)}
+		fault := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: about}
+		if d.ByFilter {
+			fault = &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the client may not use this filter or group", LogFields: about}
+		}
+		az.report(msgSubscriptionRefused, fault)
 	}
 	return d.Allowed
 }

@@ -110,9 +110,10 @@ func TestDecisions(t *testing.T) {
 
 func TestParseErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"topic":                  "acl.conf:1: missing topic filter: want topic [read|write|readwrite|deny] FILTER",
-		"\n\npattern read":       "acl.conf:3: missing topic filter after read; if that is the topic name, write pattern readwrite read",
-		"topic reed a/b":         `acl.conf:1: "reed": want read, write, readwrite or deny (required if the filter contains spaces)`,
+		"topic":            "acl.conf:1: missing topic filter: want topic [read|write|readwrite|deny] FILTER",
+		"\n\npattern read": "acl.conf:3: missing topic filter after read; if that is the topic name, write pattern readwrite read",
+		"topic reed a/b": `acl.conf:1: "reed": want read, write, readwrite, consume, deny, denywrite or denyfilter ` +
+			"(required if the filter contains spaces)",
 		"topic a/#/b":            `acl.conf:1: "a/#/b": not a topic filter`,
 		"pattern read dev/%u-%c": `acl.conf:1: "dev/%u-%c": a level may contain only one %c or %u, or the topic's owner would be ambiguous`,
 		"user  ":                 "acl.conf:1: missing user name: want user NAME",
@@ -153,7 +154,7 @@ func TestEntries(t *testing.T) {
 			{p.MayRead("f"), "4"},
 			{p.MayPublish("a/b"), "4"},
 		} {
-			if want := (Decision{got.want == "2" || got.want == "3", got.want, true}); got.Decision != want {
+			if want := (Decision{Allowed: got.want == "2" || got.want == "3", Source: got.want, FromAuth: true}); got.Decision != want {
 				t.Errorf("%+v, want %+v", got.Decision, want)
 			}
 		}

@@ -23,18 +23,21 @@ func (r *Rules) Digest() string {
 // sumRules adds up the hashes of the rules in one scope. A sum does not depend on their order.
 func sumRules(scope string, rules []rule) (sum uint64) {
 	type target struct {
-		filter string
-		allow  bool
+		filter       string
+		allow, exact bool
 	}
 	merged := map[target]Action{} // a read rule and a write rule equal one readwrite rule
 	for i := range rules {
 		r := &rules[i]
-		merged[target{r.Filter, r.Allow}] |= r.Actions
+		merged[target{r.Filter, r.Allow, r.Exact}] |= r.Actions
 	}
 
 	var text []byte
 	for t, actions := range merged {
 		text = fmt.Appendf(text[:0], "%s\n%s\n%t %d", scope, t.filter, t.allow, actions)
+		if t.exact {
+			text = append(text, " exact"...)
+		}
 		hash := sha256.Sum256(text)
 		sum += binary.BigEndian.Uint64(hash[:])
 	}

@@ -9,8 +9,8 @@ type Entry struct {
 	// Filter is a topic filter in which %c is replaced by the client ID and %u by the user name. A
 	// level may contain at most one placeholder. See CheckFilter.
 	Filter string
-	// Exact restricts the rule to a subscription with exactly this filter, and disables
-	// placeholders.
+	// Exact restricts the rule to a subscription with exactly this filter. It disables
+	// placeholders, except in a pattern of the ACL file.
 	Exact bool
 	// All makes the rule match every topic, including those that begin with $. Filter is ignored.
 	All bool

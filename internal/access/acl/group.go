@@ -13,12 +13,14 @@ import (
 
 func (e *Entry) isAboutGroups() bool { return strings.HasPrefix(e.Filter, "$share/") }
 
+func (e *Entry) deniesJoining() bool { return !e.Allow && e.Actions&Read != 0 && e.isAboutGroups() }
+
 // maySubscribeShared is MaySubscribe for $share/group/filter.
 func (p *Permissions) maySubscribeShared(group, filter string) (d Decision, only func(name string) bool) {
 	name := topic.JoinShare(group, filter)
 	levels := slices.Collect(topic.Levels(name))
 	if deny := p.findJoinDenial(name, levels); deny != nil {
-		return Decision{Source: deny.Source}, nil
+		return Decision{Source: deny.Source, ByFilter: true}, nil
 	}
 	member := *p
 	for r := range p.all() {
@@ -37,7 +39,7 @@ func (p *Permissions) maySubscribeShared(group, filter string) (d Decision, only
 // it covers the group's whole filter, and a deny if it matches any part of it.
 func (p *Permissions) findJoinDenial(name string, levels []string) *rule {
 	denies := func(r *rule) bool {
-		if r.Allow || r.Actions&Read == 0 || !r.isAboutGroups() {
+		if !r.deniesJoining() {
 			return false
 		}
 		_, some := topic.Overlap(p.expand(r, name, levels), levels)

@@ -106,18 +106,20 @@ func (p *parser) line(line, where string) error {
 
 // rule parses the rest of a line that begins with "topic" or "pattern".
 func (p *parser) rule(kind, rest, where string) error {
-	e := Entry{Allow: true, Actions: Publish | Read, Filter: rest, Source: where}
+	plain := Entry{Allow: true, Actions: Publish | Read, Filter: rest, Source: where}
+	e := plain
 	access, filter, two := strings.Cut(rest, " ")
 	known := e.setAccess(access)
 	switch {
 	case rest == "":
 		return fmt.Errorf("missing topic filter: want %s [read|write|readwrite|deny] FILTER", kind)
 	case two && !known:
-		return fmt.Errorf("%.80q: want read, write, readwrite or deny (required if the filter contains spaces)", access)
+		return fmt.Errorf("%.80q: want read, write, readwrite, consume, deny, denywrite or denyfilter "+
+			"(required if the filter contains spaces)", access)
 	case two:
 		e.Filter = strings.TrimLeft(filter, " ")
-	case e.Actions == Consume: // in mosquitto, this line names the topic "consume"
-		e.Actions = Publish | Read
+	case access == "consume", access == "denywrite", access == "denyfilter":
+		e = plain // mosquitto lacks these words, so this line names a topic
 	case known:
 		return fmt.Errorf("missing topic filter after %s; if that is the topic name, write %s readwrite %s", access, kind, access)
 	}
@@ -131,7 +133,7 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("%.80q: consume applies to shared subscriptions: want $share/GROUP/FILTER", e.Filter)
 	}
 	p.rules.count++
-	p.closesGroups = p.closesGroups || (!e.Allow && e.isAboutGroups())
+	p.closesGroups = p.closesGroups || e.deniesJoining()
 	p.grantsConsume = p.grantsConsume || e.Actions == Consume
 	p.warn(where, e.Filter, p.suspectRule(kind, e))
 	if kind == "topic" {
@@ -143,10 +145,11 @@ func (p *parser) rule(kind, rest, where string) error {
 		s.rules = append(s.rules, rule{Entry: e})
 		return nil
 	}
-	r := newRule(e)
-	if err := CheckFilter(e.Filter); err != nil {
+	levels, err := parseLevels(e.Filter)
+	if err != nil {
 		return fmt.Errorf("%.80q: %w", e.Filter, err)
 	}
+	r := rule{e, levels}
 	p.rules.patterns = append(p.rules.patterns, r)
 	if !e.Allow {
 		p.denyPatterns = append(p.denyPatterns, denyPattern{r, p.user})
@@ -167,6 +170,10 @@ func (e *Entry) setAccess(word string) bool {
 	case "readwrite":
 	case "deny":
 		e.Allow = false
+	case "denywrite":
+		e.Allow, e.Actions = false, Publish
+	case "denyfilter":
+		e.Allow, e.Actions, e.Exact = false, Read, true
 	default:
 		return false
 	}

@@ -33,6 +33,9 @@ type Decision struct {
 	Allowed  bool
 	Source   string // the rule that decided, or empty if no rule matched
 	FromAuth bool   // the authentication method's rules decided without the ACL file
+	// ByFilter means that a subscription is refused for its filter or its group, although the
+	// client may be allowed to read the topics.
+	ByFilter bool
 }
 
 // MayPublish decides whether the client may publish to a topic.
@@ -107,7 +110,7 @@ func (p *Permissions) decide(a Action, name, filter string) Decision {
 	}
 	for i := range p.authRules {
 		if r := &p.authRules[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
-			return Decision{r.Allow, r.Source, true}
+			return Decision{Allowed: r.Allow, Source: r.Source, FromAuth: true}
 		}
 	}
 	if r := p.section.find(a, name); r != nil {

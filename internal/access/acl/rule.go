@@ -96,11 +96,32 @@ func (r *rule) matches(name, filter string, p *Permissions) bool {
 	case r.All:
 		return true
 	case r.Exact:
-		return r.Filter == filter
+		return r.hasFilter(filter, p)
 	case r.levels == nil:
 		return topic.Match(r.Filter, name)
 	}
 	return r.canSubstitute(p) && r.matchesLevels(name, p)
+}
+
+// hasFilter reports whether the filter of r equals the given one, once the placeholders are
+// substituted.
+func (r *rule) hasFilter(filter string, p *Permissions) bool {
+	if r.levels == nil {
+		return r.Filter == filter
+	}
+
+	// This runs for deliveries, so it does not build the substituted filter.
+	rest, separator := filter, ""
+	for _, l := range r.levels {
+		for _, part := range [...]string{separator, l.before, p.placeholderValue(l.placeholder), l.after} {
+			if !strings.HasPrefix(rest, part) {
+				return false
+			}
+			rest = rest[len(part):]
+		}
+		separator = "/"
+	}
+	return rest == "" && r.canSubstitute(p)
 }
 
 // canSubstitute reports whether the client's ID and user name may be substituted for the

@@ -52,14 +52,15 @@ type section struct {
 	index *topic.Trie[*filterRules]
 }
 
-// filterRules holds the first rule of each kind among the rules that have the same filter.
-type filterRules struct{ deny, publish, read *rule }
+// filterRules holds the first rule for each action among the rules that have the same filter.
+type filterRules struct{ publish, read *rule }
 
 // indexAbove is the number of rules up to which a section is searched linearly. Larger sections get
 // an index.
 const indexAbove = 8
 
-// find returns the rule that decides an action on a topic, or nil if none matches.
+// find returns the rule that decides an action on a topic, or nil if none matches. It ignores
+// denyfilter lines, which decide only about whole subscriptions.
 func (s *section) find(a Action, name string) *rule {
 	switch {
 	case s == nil:
@@ -68,7 +69,7 @@ func (s *section) find(a Action, name string) *rule {
 		return s.findIndexed(a, name)
 	}
 	for i := range s.rules {
-		if r := &s.rules[i]; r.Actions&a != 0 && topic.Match(r.Filter, name) {
+		if r := &s.rules[i]; r.Actions&a != 0 && !r.Exact && topic.Match(r.Filter, name) {
 			return r
 		}
 	}
@@ -78,13 +79,16 @@ func (s *section) find(a Action, name string) *rule {
 func (s *section) findIndexed(a Action, name string) (found *rule) {
 	var buf [indexAbove]*filterRules
 	for _, v := range s.index.MatchAppend(buf[:0], name) {
+		r := v.read
+		if a == Publish {
+			r = v.publish
+		}
 		switch {
-		case v.deny != nil:
-			return v.deny
-		case a == Publish && v.publish != nil:
-			found = v.publish
-		case a == Read && v.read != nil:
-			found = v.read
+		case r == nil:
+		case r.Allow:
+			found = r
+		default:
+			return r
 		}
 	}
 	return found
@@ -114,7 +118,6 @@ func (v *filterRules) add(r *rule) {
 			*at = r
 		}
 	}
-	first(&v.deny, !r.Allow)
-	first(&v.publish, r.Allow && r.Actions&Publish != 0)
-	first(&v.read, r.Allow && r.Actions&Read != 0)
+	first(&v.publish, r.Actions&Publish != 0)
+	first(&v.read, r.Actions&Read != 0 && !r.Exact)
 }

@@ -83,10 +83,13 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 				return d, len(denied) == 0
 			}
 		case all: // this deny covers the filter, so later rules are irrelevant
-			if !d.Allowed {
-				d = Decision{Source: r.Source}
+			fromAuth := n <= len(p.authRules)
+			// A denyfilter line also overrides earlier grants for a part of the filter. Otherwise
+			// the subscription would succeed, and silently miss the topics of the later grants.
+			if !d.Allowed || (r.Exact && !fromAuth) {
+				d = Decision{Source: r.Source, ByFilter: r.Exact}
 			}
-			d.FromAuth = n <= len(p.authRules)
+			d.FromAuth = fromAuth
 			return d, false
 		default:
 			denied = append(denied, ruleLevels)
@@ -99,7 +102,7 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 // match.
 func (p *Permissions) expand(r *rule, filter string, filterLevels []string) []string {
 	switch {
-	case r.All, r.Exact && r.Filter == filter:
+	case r.All, r.Exact && r.hasFilter(filter, p):
 		return filterLevels
 	case r.Exact:
 		return nil

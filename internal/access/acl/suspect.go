@@ -50,7 +50,7 @@ func (p *parser) suspectRule(kind string, e Entry) string {
 	switch text := suspectText(e.Filter, "topic filter"); {
 	case spaced && new(Entry).setAccess(word):
 		return word +
-			" is part of the topic filter: a line has one access type, followed by a space, and deny covers both reading and writing"
+			" is part of the topic filter: a line has one access type, followed by a space, and denywrite forbids only writing"
 	case text != "":
 		return text
 	case kind == "topic" && hasPlaceholder(e.Filter):

@@ -32,13 +32,13 @@ type overlapSearch struct {
 func (p *parser) warnOfOverlaps() {
 	s := overlapSearch{parser: p}
 	for i := range p.rules.patterns {
-		if r := &p.rules.patterns[i]; !r.Allow {
+		if r := &p.rules.patterns[i]; !r.Allow && !r.Exact {
 			s.denied = append(s.denied, r.levelsForAnyClient())
 		}
 	}
 
 	// No filter contains a zero byte, so these names match only wildcards and placeholders.
-	patterns := s.expandGrants(p.rules.patterns, "\x00c", "\x00u")
+	patterns := s.expandRules(p.rules.patterns, "\x00c", "\x00u")
 	for _, narrow := range patterns {
 		if wide := s.findWider(narrow, patterns); wide != nil {
 			s.report(narrow, wide, "replace that line with patterns for only the topics that need it")
@@ -55,12 +55,12 @@ func (p *parser) warnOfOverlaps() {
 }
 
 func (s *overlapSearch) searchSection(user string) {
-	own := s.expandGrants(s.rules.users[user].rules, "", "")
+	own := s.expandRules(s.rules.users[user].rules, "", "")
 	if !slices.ContainsFunc(own, expanded.isOneWay) {
 		return
 	}
 	// A device's client ID is usually its user name.
-	all := append(slices.Clip(own), s.expandGrants(s.rules.patterns, user, user)...)
+	all := append(slices.Clip(own), s.expandRules(s.rules.patterns, user, user)...)
 	for _, narrow := range own {
 		if wide := s.findWider(narrow, own); wide != nil {
 			s.report(narrow, wide, "narrow that line or, if it may apply to all clients, make it a pattern line and add %.100q",
@@ -71,20 +71,20 @@ func (s *overlapSearch) searchSection(user string) {
 	}
 }
 
-// expandGrants returns the grants of topics among rules, as they apply to one client.
-func (s *overlapSearch) expandGrants(rules []rule, client, user string) (grants []expanded) {
+// expandRules returns the grants of topics and the denywrite lines, as they apply to one client.
+func (s *overlapSearch) expandRules(rules []rule, client, user string) (grants []expanded) {
 	const cost = 10 // expanding a rule allocates, and comparing two does not
 	s.comparisons += cost * len(rules)
 	p := Permissions{client: client, user: user}
 	for i := range rules {
-		if r := &rules[i]; r.Allow && !r.isAboutGroups() {
+		if r := &rules[i]; (r.Allow || r.Actions == Publish) && !r.isAboutGroups() {
 			grants = append(grants, expanded{r, p.expand(r, "", nil)})
 		}
 	}
 	return grants
 }
 
-func (e expanded) isOneWay() bool { return e.Actions == Read || e.Actions == Publish }
+func (e expanded) isOneWay() bool { return e.Allow && (e.Actions == Read || e.Actions == Publish) }
 
 // findWider returns a grant of the access that narrow leaves out, if the other grants also make
 // narrow unnecessary. Otherwise it returns nil.
@@ -97,6 +97,10 @@ func (s *overlapSearch) findWider(narrow expanded, grants []expanded) (wide *rul
 	for _, g := range grants {
 		switch {
 		case !topic.Covers(g.filter, narrow.filter):
+		case !g.Allow:
+			if narrow.Actions == Read {
+				return nil // a denywrite line makes the exception
+			}
 		case g.isOneWay() && slices.Equal(g.filter, narrow.filter):
 			if g.Actions != narrow.Actions {
 				return nil // the two lines spell out readwrite
@@ -121,19 +125,31 @@ func (s *overlapSearch) isDenied(filter []string) bool {
 	return slices.ContainsFunc(s.denied, func(denied []string) bool { return overlap(denied, filter) })
 }
 
+// report warns of narrow. The remedy is for a write line, because no word forbids only reading.
 func (s *overlapSearch) report(narrow expanded, wide *rule, remedy string, args ...any) {
-	access, other := "read", "writing"
+	access, other, advice := "read", "writing", "replace read with denywrite"
 	if narrow.Actions == Publish {
-		access, other = "write", "reading"
+		access, other, advice = "write", "reading", fmt.Sprintf(remedy, args...)
 	}
 	why := fmt.Sprintf("%s has no effect, because %s still allows %s: to forbid that, ", access, wide.Source, other)
-	s.warn(narrow.Source, narrow.Filter, why+fmt.Sprintf(remedy, args...))
+	s.warn(narrow.Source, narrow.Filter, why+advice)
 }
 
-// denyPattern is a "pattern deny" line, and the user whose section it is written in.
+// denyPattern is a pattern line that denies something, and the user whose section it is written in.
 type denyPattern struct {
 	rule
 	user string
+}
+
+// word returns the line's access keyword.
+func (d *denyPattern) word() string {
+	switch {
+	case d.Exact:
+		return "denyfilter"
+	case d.Actions == Publish:
+		return "denywrite"
+	}
+	return "deny"
 }
 
 // checkDenyPattern reports a deny pattern that restricts no other pattern, and thus seems to be
@@ -143,15 +159,21 @@ func (s *overlapSearch) checkDenyPattern(deny denyPattern) {
 	if section == nil || deny.isAboutGroups() || s.grantsConsume || s.comparisons >= maxComparisons {
 		return
 	}
+	if deny.Exact && len(s.sections) > 1 { // it also overrides the narrower grants of other users
+		return
+	}
+
 	denied := deny.levelsForAnyClient()
 	s.comparisons += len(s.rules.patterns)
 	if slices.ContainsFunc(s.rules.patterns, func(r rule) bool { return r.Allow && overlap(r.levelsForAnyClient(), denied) }) {
 		return
 	}
-	for _, g := range s.expandGrants(section.rules, "", "") {
-		if topic.Covers(g.filter, denied) && !slices.Equal(g.filter, denied) {
+	for _, g := range s.expandRules(section.rules, "", "") {
+		overrides := g.Allow && g.Actions&deny.Actions != 0 && topic.Covers(g.filter, denied)
+		if overrides && (deny.Exact || !slices.Equal(g.filter, denied)) {
 			s.warn(deny.Source, deny.Filter, fmt.Sprintf(
-				"pattern deny has no effect, because the topic line %s takes precedence: use topic deny in that section", g.Source))
+				"pattern %s has no effect, because the topic line %s takes precedence: use topic %[1]s in that section",
+				deny.word(), g.Source))
 			return
 		}
 	}

@@ -22,10 +22,15 @@ func TestNarrowerLineWithoutEffect(t *testing.T) {
 		"topic write a/b; topic a/+":                           `acl:1: "a/b": write has no effect, because acl:2 still allows reading`,
 		"user u; topic a; user v; user u; topic read a":        "acl:5: ",
 		"topic read #; topic write a/#; topic read a/b":        `acl:3: "a/b": read has no effect, because acl:2 `,
-		"pattern %u/#; pattern read %u/config":                 "replace that line with patterns",
-		"pattern d/%u/#; user pump; topic read d/pump/#":       `add "pattern deny d/pump/#"`,
-		"pattern d/%c/#; user pump; topic read d/pump/#":       `add "pattern deny d/pump/#"`,
-		"pattern #; pattern deny x; topic read locks/#":        `add "pattern deny locks/#"`,
+		"pattern %u/#; pattern write %u/config":                "replace that line with patterns",
+		"pattern d/%u/#; user pump; topic write d/pump/#":      `add "pattern deny d/pump/#"`,
+		"pattern d/%c/#; user pump; topic write d/pump/#":      `add "pattern deny d/pump/#"`,
+		"pattern #; pattern deny x; topic write locks/#":       `add "pattern deny locks/#"`,
+		"pattern %u/#; pattern read %u/config":                 "replace read with denywrite",
+		"pattern d/%u/#; user pump; topic read d/pump/#":       "replace read with denywrite",
+		"pattern #; pattern denyfilter #; topic read a":        "replace read with denywrite",
+		"topic #; pattern denywrite locks/#":                   "use topic denywrite",
+		"topic #; pattern denyfilter #":                        "use topic denyfilter",
 		"topic readwrite #; pattern deny locks/#":              "use topic deny",
 		"user u; topic #; topic read a; pattern deny $share/#": "acl:3: ",
 	} {
@@ -43,6 +48,9 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 		"topic read #; topic write #; topic read a; topic write a",
 		"topic readwrite #; topic readwrite a/#; topic read $SYS/#; topic deny locks/#",
 		"topic a/+; topic read a/#",
+		"topic #; topic read locks/#; topic denywrite locks/#",
+		"pattern #; pattern read locks/#; pattern denywrite locks/#; pattern denyfilter #",
+		"topic read a; user admin; topic #; pattern denyfilter #",
 		"topic read locks/#; pattern deny locks/#; pattern readwrite #",
 		"topic read d/pump/#; pattern deny d/%c/#; pattern readwrite #",
 		"topic read a; user admin; topic #",
@@ -77,7 +85,7 @@ func TestReadOnlyExamplesOfTheGuide(t *testing.T) {
 		{1, "", "locks/door", true, false},
 		{1, "", "lights/hall", true, true},
 		{1, "keeper", "locks/door", true, true},
-		{1, "other", "locks/door", false, false},
+		{1, "other", "locks/door", true, false},
 	} {
 		r := parseLines(t, examples[c.example][1])
 		p := r.For("id", c.user, nil)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
@@ -140,7 +141,7 @@ func (e *explainer) unnamedRefusals() string {
 // checkSubscription looks for a subscription that matches the topic.
 func (e *explainer) checkSubscription() bool {
 	refused := e.refusedSubscription()
-	var denied bool
+	var denied string // a filter
 	var names []string
 	for _, f := range e.client.Filters {
 		if !f.Given { // nobody chose it, so it cannot be misspelled
@@ -149,7 +150,7 @@ func (e *explainer) checkSubscription() bool {
 		switch {
 		case !f.matches(e.topic, e.id):
 		case f.Only != nil && !f.Only(e.topic):
-			denied = true
+			denied = f.Filter
 		default:
 			e.step("filter", "%s matches, with QoS %d",
 				cmp.Or(map[bool]string{true: "the client's own p2p topic"}[f.Given], f.Filter), f.QoS)
@@ -158,8 +159,8 @@ func (e *explainer) checkSubscription() bool {
 		}
 	}
 	switch {
-	case denied:
-		return e.explainDeniedRead()
+	case denied != "":
+		return e.explainDeniedRead(denied)
 	case refused != nil:
 		return e.stopAtSubscription(refused)
 	case e.client.Session == nil && e.client.State == Elsewhere:
@@ -173,9 +174,21 @@ func (e *explainer) checkSubscription() bool {
 }
 
 // explainDeniedRead is for a client whose subscription matches a topic that it may not read.
-func (e *explainer) explainDeniedRead() bool {
+func (e *explainer) explainDeniedRead(filter string) bool {
+	anyOf := e.a.opts.Sessions.PossiblePermissions(e.id, e.client.User)
+	c := e.a.opts.Sessions.Client(e.id)
+	if c != nil {
+		anyOf = []*acl.Permissions{c.Permissions()}
+	}
+	for _, may := range anyOf {
+		if d, _ := may.MaySubscribe(filter); d.ByFilter {
+			return e.stop(fmt.Sprintf("the client is not allowed to use the filter %s (%s)", filter, d.Source),
+				"subscribe with another filter, or change that rule")
+		}
+	}
+
 	cause := "the client is not allowed to read this topic"
-	if c := e.a.opts.Sessions.Client(e.id); c != nil {
+	if c != nil {
 		if d := c.MayRead(e.topic); !d.Allowed {
 			cause += " (" + cmp.Or(d.Source, "no matching rule") + ")"
 		}
