@@ -153,6 +153,8 @@ type Sessions struct {
 
 	ClientIDPrefix string // text that every client ID must begin with
 	MaxPayload     int    // 0 means no limit
+
+	MaxMessageExpiry time.Duration // 0 means no limit
 }
 
 // Topics configures which MQTT topics get special treatment.

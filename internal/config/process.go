@@ -1,6 +1,7 @@
 package config
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -78,6 +79,11 @@ func policyKeys() []Key {
 		key(ServiceConf, "maxPayloadSize", "0", sizeInts(0, 1<<28-1), func(c *Config) *int { return &c.Sessions.MaxPayload },
 			"Maximum size of a payload, in bytes. Unlike with maxPacketSizeInByte, the client stays connected: "+
 				"a larger message is rejected with 0x97, or dropped and acknowledged in MQTT 3. 0 means no limit."),
+		key(ServiceConf, "maxMessageExpiry", "0", durations(0, math.MaxUint32*time.Second, false),
+			func(c *Config) *time.Duration { return &c.Sessions.MaxMessageExpiry },
+			"Maximum time that a new message without RETAIN waits for a subscriber, also if it comes from MQTT 3. "+
+				"A shorter Message Expiry Interval still applies. "+
+				"This also expires the backlogs of back ends, bridges and webhooks. 0 means no limit.", mustAgree),
 		key(ServiceConf, "retainAvailable", "true", bools(), func(c *Config) *bool { return &c.Meta.RetainAvailable },
 			"If false, a client that sends a retained message is disconnected with 0x9A. "+
 				"Unlike enableMetaModule=false, this leaves wills enabled."),

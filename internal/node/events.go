@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // openEvents starts publishing client events if clientEventTopic is set.
@@ -19,9 +20,15 @@ func (n *Node) openEvents() error {
 	case topic.Reserved(first):
 		return fmt.Errorf("clientEventTopic=%s is reserved by RocketMQ or by this broker; choose a different name", first)
 	}
-	n.events = events.New(events.Options{
+
+	o := events.Options{
 		Store: n.store, Topic: first, Node: nodeName(n.cfg.Cluster.LocalAddress), Log: n.log, MaxWaiting: int(n.cfg.MemoryBudget().Events),
-	})
+	}
+	if n.cfg.Sessions.MaxMessageExpiry > 0 {
+		// n.sessions is set later, but before the first client connects.
+		o.LimitExpiry = func(m *store.Message) { n.sessions.LimitExpiry(m) }
+	}
+	n.events = events.New(o)
 	return nil
 }
 

@@ -84,6 +84,7 @@ func (e *env) appendAt(msg *store.Message, delay bool) (store.Position, error) {
 	if delay {
 		e.delays.Accept(msg, msg.Client, msg.Publisher.User, w, 0)
 	} else {
+		e.LimitExpiry(msg)
 		e.opts.Store.Append(msg, w, 0)
 	}
 	select {

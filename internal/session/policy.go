@@ -2,14 +2,30 @@ package session
 
 import (
 	"strings"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Policy holds optional restrictions that apply to all clients. The zero value has none.
 type Policy struct {
 	ClientIDPrefix string // text that every client ID must begin with
 	MaxPayload     int    // maximum size of the payload of a PUBLISH or a will, in bytes
+
+	MaxMessageExpiry time.Duration // see env.LimitExpiry
+}
+
+// LimitExpiry applies MaxMessageExpiry to a new message at its publication, which for a will or a
+// delayed message is when it is due. The RETAIN flag must be final.
+func (e *env) LimitExpiry(m *store.Message) {
+	limit := e.opts.Policy.MaxMessageExpiry
+	if limit == 0 || m.Retain || m.Withdrawn {
+		return
+	}
+	if latest := e.now() + limit.Milliseconds(); m.Expires == 0 || m.Expires > latest {
+		m.Expires = latest
+	}
 }
 
 // checkConnect returns the reason to refuse a CONNECT with the given client ID, or nil.

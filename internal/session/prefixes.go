@@ -34,6 +34,7 @@ func (e *env) newScheduler() *delayed.Scheduler {
 				e.clearRetain(m)
 			}
 			_ = e.applyRetainQuotaNow(m) // counted, and logged with the other drops
+			e.LimitExpiry(m)
 		},
 	})
 }

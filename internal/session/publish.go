@@ -90,6 +90,9 @@ func (in *receiver) accept(p *mqtt.Publish, name string) {
 		e.Code = mqtt.Success // the publish itself succeeds
 		in.report(msgNotRetained, e)
 	}
+	if !in.env.isDelayed(name) {
+		in.env.LimitExpiry(m)
+	}
 }
 
 // topicOf returns the topic name of p, resolving or registering its topic alias [MQTT-3.3.2-7 to

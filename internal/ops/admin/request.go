@@ -195,7 +195,8 @@ func (a *Admin) send(ctx context.Context, c *call) {
 	if ctx.Err() != nil {
 		return
 	}
-	switch done, refusal := a.publish(c.command); {
+	command := *c.command // publishing may shorten its expiry, which another goroutine reads
+	switch done, refusal := a.publish(&command); {
 	case refusal == nil:
 		c.position.Store(&done.Position)
 	case refusal.Kind == Invalid:

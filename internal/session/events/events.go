@@ -31,13 +31,15 @@ type Appender interface {
 	Append(m *store.Message, done store.Completion, token uint64)
 }
 
-// Options configure a Log. All fields except MaxWaiting are required.
+// Options configure a Log. All fields except MaxWaiting and LimitExpiry are required.
 type Options struct {
 	Store      Appender
 	Topic      string // the first-level topic of events
 	Node       string // identifies this node in events
 	Log        *slog.Logger
 	MaxWaiting int // size of the buffer in bytes [16 MiB]
+
+	LimitExpiry func(*store.Message) // sets the expiry of an event before it is stored
 }
 
 // Stats are the counters of a Log.
@@ -151,9 +153,11 @@ func (l *Log) send() {
 		if ev.stored != nil {
 			done = awaited{l, ev.stored}
 		}
-		l.opts.Store.Append(&store.Message{
-			Topic: l.opts.Topic + "/" + ev.level, Payload: ev.body, QoS: 1, Tag: Tag, Key: ev.level,
-		}, done, 0)
+		m := &store.Message{Topic: l.opts.Topic + "/" + ev.level, Payload: ev.body, QoS: 1, Tag: Tag, Key: ev.level}
+		if l.opts.LimitExpiry != nil {
+			l.opts.LimitExpiry(m)
+		}
+		l.opts.Store.Append(m, done, 0)
 		if ev.then != nil {
 			ev.then()
 		}

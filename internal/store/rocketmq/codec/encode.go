@@ -164,12 +164,14 @@ func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, er
 	putPlain(e, PropUniqKey, key)
 	putPlain(e, propNode, node)
 	e.putString(PropTopic, PropTopic+inBase64, m.Topic)
-	e.putNumbers(m)
+	expirySize := e.putNumbers(m)
 	e.putMQTT5()
 	if e.Apsara {
 		e.putApsara(m)
 	}
-	size := len(e.props)
+	// The expiry shares the publisher's room, because maxMessageExpiry adds it to wills and delayed
+	// messages after their size has been accepted.
+	size := len(e.props) - expirySize
 	e.putPublisher(m.Publisher)
 	size = max(size, len(e.props)-publisherRoom)
 	switch {
@@ -216,15 +218,17 @@ func (e *Encoder) putFixed(m *store.Message) {
 	}
 }
 
-func (e *Encoder) putNumbers(m *store.Message) {
+func (e *Encoder) putNumbers(m *store.Message) (expirySize int) {
 	if m.Origin != 0 {
 		e.scratch = strconv.AppendUint(e.scratch[:0], m.Origin, 16)
 		putPlain(e, propFrom, e.scratch)
 	}
+	before := len(e.props)
 	if m.Expires != 0 {
 		e.scratch = strconv.AppendInt(e.scratch[:0], m.Expires, 10)
 		putPlain(e, propExpires, e.scratch)
 	}
+	return len(e.props) - before
 }
 
 func (e *Encoder) putMQTT5() {

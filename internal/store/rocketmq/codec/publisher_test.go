@@ -69,3 +69,15 @@ func TestPublisherAtLimitOfProperties(t *testing.T) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}
 }
+
+func TestLargestMessageHasRoomForExpiry(t *testing.T) {
+	var e Encoder
+	minimal, err := e.Encode(&store.Message{Topic: "x"}, "node", []byte("key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &store.Message{Topic: strings.Repeat("x", MaxProperties-len(minimal.Props)+1), Expires: math.MaxInt64}
+	if _, err := e.Encode(m, "node", []byte("key")); err != nil {
+		t.Error(err)
+	}
+}
