@@ -25,6 +25,26 @@ func mustAgreeAs(form func(string) string) option {
 	return func(k *Key) { k.MustAgree, k.comparedForm = true, form }
 }
 
+// mustBeSupported is like mustAgree, for a rule that holds only if every node enforces it. Unless
+// the key has its default, a node whose release lacks the key differs too. The key must not be
+// reloadable, and every node that knows it must compare it.
+func mustBeSupported(k *Key) { k.MustAgree, k.needsSupport = true, true }
+
+// KeysNeedingSupport returns the keys that all other nodes must know; see mustBeSupported.
+func (c *Config) KeysNeedingSupport() (names []string) {
+	for _, k := range Keys() {
+		if !k.needsSupport {
+			continue
+		}
+		var defaults Config
+		_ = k.set(&defaults, k.Default) // a default is valid
+		if k.get(c) != k.get(&defaults) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
 // comparedIf exempts the nodes on which a key that must agree does not matter.
 func comparedIf(matters func(*Config) bool) option { return func(k *Key) { k.isCompared = matters } }
 

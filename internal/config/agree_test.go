@@ -134,3 +134,16 @@ func TestOnlyTheMarkAsksForAgreement(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysNeedingSupport(t *testing.T) {
+	for settings, want := range map[string]string{
+		"":                                    "",
+		"isolateUsers=no|maxMessageExpiry=0s": "",
+		"isolateUsers=true|nodeTimeout=20s":   "isolateUsers",
+		"maxMessageExpiry=1h":                 "maxMessageExpiry",
+	} {
+		if got := strings.Join(loadShared(t, settings).KeysNeedingSupport(), " "); got != want {
+			t.Errorf("%q: got %q, want %q", settings, got, want)
+		}
+	}
+}

@@ -46,6 +46,8 @@ type Key struct {
 	// These fields refine MustAgree, and may be nil. See mustAgreeAs and comparedIf.
 	comparedForm func(string) string
 	isCompared   func(*Config) bool
+
+	needsSupport bool // see mustBeSupported
 }
 
 // value returns the key's effective value in c, with secrets masked.

@@ -165,7 +165,8 @@ func quotaKeys() []Key {
 	return []Key{
 		key(ServiceConf, "isolateUsers", "false", bools(), func(c *Config) *bool { return &c.Quotas.IsolateUsers },
 			"Keeps one user from using up a shared limit, and from deleting another user's session. "+
-				"A user gets at most 80% of each limit, even if a whole fleet shares that user. rocketmqtt init turns it on.", mustAgree),
+				"A user gets at most 80% of each limit, even if a whole fleet shares that user. rocketmqtt init turns it on.",
+			mustBeSupported),
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
 			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+

@@ -83,7 +83,7 @@ func policyKeys() []Key {
 			func(c *Config) *time.Duration { return &c.Sessions.MaxMessageExpiry },
 			"Maximum time that a new message without RETAIN waits for a subscriber, also if it comes from MQTT 3. "+
 				"A shorter Message Expiry Interval still applies. "+
-				"This also expires the backlogs of back ends, bridges and webhooks. 0 means no limit.", mustAgree),
+				"This also expires the backlogs of back ends, bridges and webhooks. 0 means no limit.", mustBeSupported),
 		key(ServiceConf, "retainAvailable", "true", bools(), func(c *Config) *bool { return &c.Meta.RetainAvailable },
 			"If false, a client that sends a retained message is disconnected with 0x9A. "+
 				"Unlike enableMetaModule=false, this leaves wills enabled."),

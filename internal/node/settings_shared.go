@@ -47,7 +47,9 @@ func (n *Node) shareSettings() {
 	s, latest := &n.settings.shared, n.latestConfig()
 	values := config.SharedValues(n.cfg, latest)
 	maps.Copy(values, s.rules)
-	s.current.Store(&admin.SharedSettings{Settings: agreement.NewSettings(values), DrainTime: latest.Shutdown.DrainTime})
+	s.current.Store(&admin.SharedSettings{
+		Settings: agreement.NewSettings(values), Required: n.cfg.KeysNeedingSupport(), DrainTime: latest.Shutdown.DrainTime,
+	})
 	if a := n.console.active.Load(); a != nil {
 		a.Cluster().SettingsChanged()
 	}

@@ -25,6 +25,7 @@ const (
 // SharedSettings holds what a node compares with the other nodes.
 type SharedSettings struct {
 	agreement.Settings
+	Required  []string      // the keys that no other node may lack; they never change
 	DrainTime time.Duration // is not compared, but lengthens each step of a rollout
 }
 
@@ -144,7 +145,8 @@ func (p *comparer) fetchUnknown(ctx context.Context, members []member, byDigest 
 			p.retryAt = time.Now().Add(peers.Interval)
 			continue
 		}
-		byDigest[a.value.Digest] = a.value // It may be newer than the announcement.
+		// The answer may be newer than the announcement.
+		byDigest[a.value.Digest] = a.value.Require(p.cluster.local.sharedSettings().Required)
 	}
 }
 

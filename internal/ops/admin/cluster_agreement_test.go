@@ -21,7 +21,10 @@ func startComparing(t *testing.T, channel store.Channel, id uint64, value string
 	for _, key := range "abcdefghijkl" {
 		values[string(key)] = value
 	}
-	shared := admin.SharedSettings{Settings: agreement.NewSettings(values), DrainTime: time.Minute}
+	return startSharing(t, channel, id, admin.SharedSettings{Settings: agreement.NewSettings(values), DrainTime: time.Minute})
+}
+
+func startSharing(t *testing.T, channel store.Channel, id uint64, shared admin.SharedSettings) *admintest.Node {
 	return admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 		o.Channel, o.PeerID = channel, func() uint64 { return id }
 		o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
@@ -88,6 +91,21 @@ func TestSettingsAreFetchedAfterFailure(t *testing.T) {
 			if len(got.Coverage.Missing) != want.missing || len(got.Differences) != want.differences || problems != want.problems {
 				t.Fatalf("%d differences, %d problems and the note %q, want %+v", len(got.Differences), problems, got.Note(), want)
 			}
+		}
+	})
+}
+
+func TestOlderNodeDiffersOnlyInRequiredKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peerstest.Network
+		startComparing(t, &network, 1, "equal")
+		values := map[string]string{"a": "equal", "off": "false", "on": "true"}
+		n := startSharing(t, &network, 2, admin.SharedSettings{Settings: agreement.NewSettings(values), Required: []string{"a", "on"}})
+		time.Sleep(20 * time.Second)
+
+		c := n.Admin().Cluster().Comparison()
+		if d := c.Differences; !c.Coverage.Complete || len(d) != 1 || d[0].Key != "on" || !strings.Contains(d[0].Summary(), "upgrade") {
+			t.Errorf("got %+v", c)
 		}
 	})
 }

@@ -2,7 +2,7 @@
 // difference has lasted too long. It performs no I/O, and reads no clock.
 //
 // A key is compared among the nodes that have it. A key that only one release knows, or a bridge
-// that only some nodes run, is therefore no difference.
+// that only some nodes run, is therefore no difference. Settings.Require makes exceptions.
 //
 // Each value of a differing key has a timer, which runs while the difference exists. It restarts
 // when the value is held by more or by fewer nodes than ever before, which every step of a rollout

@@ -36,4 +36,15 @@ func NewSettings(values map[string]string) Settings {
 	return s
 }
 
+// Require returns a copy of s in which each of the given keys has a value, so that the lack of one
+// is a difference. The copy keeps the digest that its node announces.
+func (s Settings) Require(keys []string) Settings {
+	values := map[string]string{}
+	for _, key := range keys {
+		values[key] = "not enforced (needs an upgrade)"
+	}
+	maps.Copy(values, s.Values)
+	return Settings{Digest: s.Digest, Values: values}
+}
+
 func digest(b []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(b)) }
