@@ -107,16 +107,35 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 	}
 
 	e := Exposure{Text: "bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID"}
+	deletes := " and delete its offline session"
+	switch {
+	case !c.Quotas.IsolateUsers:
+	case c.HasUnlistedUsers():
+		deletes += " (isolateUsers protects only stored and password-file users)"
+	default:
+		e.Text, deletes = e.Text+" while it has no session", ""
+	}
+
 	const remedy = "set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID"
 	switch {
 	case slices.ContainsFunc(listeners, func(l *Listener) bool { return isUnbound(l) && usesClientID(l.ACLFile) }):
-		e.Text, e.Remedy = e.Text+", access that client's %c topics and delete its offline session", remedy
+		e.Text, e.Remedy = e.Text+deletes+", and access that client's %c topics", remedy
 	case c.HasAuthorizer() || slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP):
-		e.Text, e.Remedy = e.Text+", gain any permissions that depend on it and delete its offline session", remedy
+		e.Text, e.Remedy = e.Text+deletes+", and gain any permissions that depend on it", remedy
 	default: // binding is not the right choice for phones and libraries that choose random IDs
-		e.Text += " and delete its offline session, but gains no topics (docs/guides/authentication.md#client-ids)"
+		e.Text += deletes + ", but gains no topics (docs/guides/authentication.md#client-ids)"
 	}
 	return append(all, e)
+}
+
+// HasUnlistedUsers reports whether a listener accepts any number of users that are neither stored
+// nor in a password file.
+func (c *Config) HasUnlistedUsers() bool {
+	return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool {
+		return l.TrustUsername || slices.ContainsFunc(l.Methods, func(m string) bool {
+			return m == auth.LoginToken || m == auth.LoginHTTP || m == auth.LoginCertificate || m == auth.LoginFunction
+		})
+	})
 }
 
 // namesOf returns the names of the listeners that match.
