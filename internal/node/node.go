@@ -233,7 +233,9 @@ func (n *Node) sessionOptions() session.Options {
 		Flapping:    ban.NewFlapping(n.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
 		RecheckTick: recheckTick(c),
 
-		Policy:           session.Policy{ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload},
+		Policy: session.Policy{
+			ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload, MaxMessageExpiry: c.Sessions.MaxMessageExpiry,
+		},
 		LogSubscriptions: c.Log.Subscriptions,
 
 		OrderedGroups: c.Prefixes.OrderedGroups,
