@@ -125,6 +125,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 		{"wrong-clocks", 50, 0, (*generator).addWrongClocks},
 		{"lost-clients", 60, 0, (*generator).addLostClients},
 		{"isolation", 40, 0, (*generator).addIsolation},
+		{"max-expiry", 25, 0, (*generator).addMaxExpiry},
 	})
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g

@@ -195,6 +195,8 @@ type message struct {
 	expiry time.Duration
 	delay  time.Duration // for $delayed, or the Will Delay Interval
 
+	maxExpiry time.Duration // maxMessageExpiry, if it applies; it counts from the publication
+
 	willOf   *connection
 	via      *connection // the connection that first carried it
 	sent     span        // from the first transmission to the last

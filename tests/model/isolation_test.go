@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -11,6 +12,15 @@ const isolatedSessions = 40
 
 func (g *generator) addIsolation() {
 	g.addSettings("isolateUsers=true", fmt.Sprint("maxSessions=", isolatedSessions))
+}
+
+// addMaxExpiry spares the scripts in which the oracle gives a message no single expiry: it has one
+// on each side of a bridge, a command also has a deadline, and an event is not among its messages.
+func (g *generator) addMaxExpiry() {
+	if !g.enabled["bridge"] && !g.script.declaration("world").has("events") &&
+		!slices.ContainsFunc(g.script, func(s step) bool { return s.verb() == "request" }) {
+		g.addSettings("maxMessageExpiry=" + g.pick("8s", "20s"))
+	}
 }
 
 func (g *generator) addSettings(settings ...string) {

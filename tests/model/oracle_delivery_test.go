@@ -96,7 +96,7 @@ func (o *oracle) checkDeliveries(s *session) {
 			o.report("delivered without subscription", "%s received %v at %v", name, m, d.sent.to)
 		case !o.mayRead(d.routes[0], m, d.sent).ever:
 			o.report("delivered without permission", "%s received %v at %v", name, m, d.sent.to)
-		case m.expiry > 0 && !d.dup && d.qos < 2 && m.from.site == site && !m.recurs && d.sent.from > m.arrived.to+m.expiry+time.Second:
+		case !d.dup && d.qos < 2 && m.from.site == site && !m.recurs && m.hasExpired(d.sent.from):
 			o.report("expired message delivered", "%s received %v at %v", name, m, d.sent.to) // [MQTT-3.3.2-5]
 		}
 	}

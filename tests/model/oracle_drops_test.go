@@ -175,7 +175,7 @@ func (o *oracle) maxDrops(s *site, why reason) (n int) {
 		}
 	}
 	for _, m := range o.messages {
-		if (why == expired && m.expiry > 0) || (why == full && m.qos == 0) {
+		if (why == expired && m.expiry+m.maxExpiry > 0) || (why == full && m.qos == 0) {
 			n += max(m.copies, 1) * len(where(o.consumers, func(c *consumer) bool { return o.mayCollect(c, m) }))
 		}
 	}

@@ -64,7 +64,7 @@ func (o *oracle) fateOfPublish(m *message) (f fate) {
 func (o *oracle) fateOfDelayed(m *message) fate {
 	f, site, due := m.fate, m.from.site, m.due()
 	f.published = span{due.from, o.settled(site, due.to+timerSlack)}
-	if m.mayHaveExpired(f.published.to) || m.from.bans.overlaps(f.published.widen(site.lag())) ||
+	if (m.expiry > 0 && m.mayHaveExpired(f.published.to)) || m.from.bans.overlaps(f.published.widen(site.lag())) ||
 		site.cancels.overlaps(span{f.arrived.from, f.published.to}) {
 		f.accepted = false
 	}
@@ -116,7 +116,14 @@ func (o *oracle) fateOfWill(m *message) (f fate) {
 
 func (m *message) due() span { return m.arrived.shift(m.delay) }
 
-func (m *message) mayHaveExpired(t instant) bool { return m.expiry > 0 && t >= m.sent.from+m.expiry }
+func (m *message) mayHaveExpired(t instant) bool {
+	return (m.expiry > 0 && t >= m.sent.from+m.expiry) || (m.maxExpiry > 0 && t >= m.published.from+m.maxExpiry)
+}
+
+func (m *message) hasExpired(t instant) bool {
+	t -= time.Second
+	return (m.expiry > 0 && t > m.arrived.to+m.expiry) || (m.maxExpiry > 0 && t-m.maxExpiry > m.published.to)
+}
 
 // publishedAt returns when m may have been published at a site, which may be across the bridge.
 func (m *message) publishedAt(s *site) span {

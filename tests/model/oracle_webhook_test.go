@@ -107,7 +107,7 @@ func (o *oracle) checkPosting(c *consumer, p *posting) {
 	// The start of the store's clock and each timestamp are both truncated to milliseconds.
 	case c.kind == webhookKind && (p.stored+2*time.Millisecond < m.sent.from || p.stored > storedBy+time.Millisecond):
 		o.report("wrong store time", "%v was posted at %v with the time %v", m, p.at, p.stored)
-	case m.expiry > 0 && m.willOf == nil && p.at > m.arrived.to+m.expiry+time.Second:
+	case m.willOf == nil && m.hasExpired(p.at):
 		o.report("expired message delivered", "%v received %v at %v", c, m, p.at)
 	}
 }

@@ -176,6 +176,9 @@ func (w *world) newMessage(from *device, s step) *message {
 	if s.has("clear") {
 		m.retain, m.size = true, 0
 	}
+	if !m.retain {
+		m.maxExpiry, _ = time.ParseDuration(w.settings.text("maxMessageExpiry")) // 0 if it is not set
+	}
 	w.messages = append(w.messages, m)
 	return m
 }

@@ -141,7 +141,8 @@ func (u *Usage) checkLocked(user string, n, free int64) (room int64, err error) 
 		return math.MaxInt64, nil
 	}
 	held := u.heldLocked(maphash.String(seed, user))
-	if room = Room(held, free); n > room {
+	room = Room(held, free)
+	if n > room {
 		return room, fmt.Errorf("%w: it holds %d and needs %d more, while %d are free", ErrShare, held, n, max(free, 0))
 	}
 	return room, nil

@@ -44,7 +44,8 @@ func TestRoomAppliesTheRuleToEachUnit(t *testing.T) {
 func TestGreedyUsersLeaveRoom(t *testing.T) {
 	var u Usage
 	for i, want := range []int64{800, 960, 992} {
-		if fill(&u, 1000, fmt.Sprint(i)); u.Total() != want {
+		fill(&u, 1000, fmt.Sprint(i))
+		if u.Total() != want {
 			t.Errorf("%d users hold %d, want %d", i+1, u.Total(), want)
 		}
 	}
@@ -59,7 +60,8 @@ func TestEqualUsersFillTheLimit(t *testing.T) {
 	for _, users := range []int{100, 20_000} {
 		for _, limit := range []int64{100, 1000, 50_000} {
 			var u Usage
-			if fill(&u, limit, fleet(users)...); u.Total() < limit*99/100 || u.Total() > limit {
+			fill(&u, limit, fleet(users)...)
+			if u.Total() < limit*99/100 || u.Total() > limit {
 				t.Errorf("%d users hold %d of %d", users, u.Total(), limit)
 			}
 		}
@@ -94,7 +96,8 @@ func TestReserveWaitsOnlyForTheSameUser(t *testing.T) {
 		for _, user := range []string{"pump", "pump", "pump", "meter"} {
 			go func() { results <- u.Reserve(user, 5, 10) }()
 		}
-		if synctest.Wait(); len(results) != 2 || errors.Join(<-results, <-results) != nil {
+		synctest.Wait()
+		if len(results) != 2 || errors.Join(<-results, <-results) != nil {
 			t.Fatal("want one reservation for each user")
 		}
 

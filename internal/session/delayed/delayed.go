@@ -43,7 +43,8 @@ type Options struct {
 	Stop <-chan struct{}
 	// IsBanned reports whether a publisher is banned.
 	IsBanned func(client, user string) bool
-	// CheckRetain clears the RETAIN flag of a message that cannot be retained.
+	// CheckRetain clears the RETAIN flag of a message that cannot be retained, and then limits its
+	// expiry.
 	CheckRetain func(*store.Message)
 	// LeaveRetained means that this node retains no messages, but other nodes may.
 	LeaveRetained bool

@@ -91,7 +91,8 @@ func (q *Quota) Admit(it Item) error {
 	if added := it.Size - replaced; q.Bytes > 0 && added > 0 && used.bytes+added > q.Bytes {
 		return q.refuse(allBytes, "retained messages use %d bytes, and the limit is %d (maxRetainedBytes)", used.bytes, q.Bytes)
 	}
-	if first := topic.First(it.Topic); need.topics > 0 && q.Topics > 0 {
+	if need.topics > 0 && q.Topics > 0 {
+		first := topic.First(it.Topic)
 		used.topics, err = kv.ReadCounter(q.DB, q.CountKey(first))
 		if err != nil {
 			return err

@@ -74,7 +74,8 @@ func (q *Quota) usageOf(name string) (*fair.Usage, error) {
 
 	if s == nil {
 		var snapshot *pebble.Snapshot
-		if s, snapshot = q.addScope(hashOf(name)); snapshot != nil {
+		s, snapshot = q.addScope(hashOf(name))
+		if snapshot != nil {
 			q.scan(s, name, snapshot)
 		}
 	}

@@ -384,7 +384,8 @@ func TestShareIsFreedWithoutARecord(t *testing.T) {
 		fits := func(i int) bool {
 			return v.CheckQuota(&store.Message{Topic: fmt.Sprint("a/new/", i), Payload: []byte("x"), Publisher: by}) == nil
 		}
-		if w.read(v); fits(0) {
+		w.read(v)
+		if fits(0) {
 			t.Errorf("%s: the user has passed its share", name)
 		}
 

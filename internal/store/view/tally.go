@@ -51,7 +51,8 @@ func (d *tallyDelta) add(client string, h *Head, n int64) {
 	}
 
 	if store.IsDelayedKey(client) {
-		if _, due, _ := store.SplitDelayedKey(client); n > 0 {
+		if n > 0 {
+			_, due, _ := store.SplitDelayedKey(client)
 			d.earliest.note(due)
 		}
 	} else if !h.Connected || h.ExpiresAt != 0 { // MarkConnectionLost leaves Connected set
