@@ -133,7 +133,7 @@ func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
 		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
 		Lagging: &m.stats.Lagging, Dropped: &m.stats.Dropped, Now: m.opts.Now, StoredReaders: m.storedReaders,
-		Ordered: m.opts.OrderedGroups,
+		Ordered: m.opts.OrderedGroups, IsPurged: m.opts.Bans.Purges,
 	})
 	return err
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A purge removes what the publishers under a ban with Purge have left behind: their wills, delayed
-// messages and retained messages.
+// messages and retained messages. Groups consult the bans themselves; see share.Options.IsPurged.
 //
 // The node that adds the ban purges at once. Every node also purges a little after it has learned
 // of the ban, which includes loading it at startup. That removes what the client published there in

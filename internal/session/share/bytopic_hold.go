@@ -11,6 +11,9 @@ import (
 // A QoS 2 delivery that has started belongs to one session [MQTT-4.8.2-4]. Until that session has
 // sent PUBREC or has ended, later messages of the topic would overtake it, so the delivery holds
 // its lane. The session may continue on another node, so the group polls its stored state.
+//
+// A ban with purge also ends the hold, because the operator does not expect the client back. The
+// delivery stays with its session, as in an ordinary group, so nothing is lost or sent twice.
 
 // maxFinished limits store.OrderedProgress.Finished. The store keeps its records of any further
 // deliveries until all lanes have passed them.
@@ -88,7 +91,7 @@ func (d *byTopic) checkHolds() {
 }
 
 // findUnreceived returns the group's QoS 2 deliveries to the given clients that await PUBREC. An
-// empty client ID stands for all stored members.
+// empty client ID stands for all stored members. Purged clients are left out.
 func (d *byTopic) findUnreceived(clients []string) (map[store.Position]string, error) {
 	if slices.Contains(clients, "") {
 		groups, err := d.g.opts.Store.Groups()
@@ -107,7 +110,7 @@ func (d *byTopic) findUnreceived(clients []string) (map[store.Position]string, e
 		if err != nil {
 			return nil, err
 		}
-		if s == nil {
+		if s == nil || d.g.opts.IsPurged(id, s.Principal) {
 			continue
 		}
 		for _, in := range s.Inflight {

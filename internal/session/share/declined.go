@@ -17,7 +17,8 @@ import (
 // members on this node decline is set aside, so that it neither blocks the others nor is lost. It
 // stays outstanding, and is therefore stored with the group's progress. It is dispatched again when
 // a member joins or permissions change, and is offered to the other nodes (offers.go). It is
-// dropped only when no member at all may receive it, whether connected or offline.
+// dropped only when no member at all may receive it, whether connected or offline. A member under
+// a ban with purge keeps its messages only for as long as they cannot block the group.
 
 const (
 	// maxDeclined limits the messages that are set aside. At the limit, the group waits at the next
@@ -25,6 +26,8 @@ const (
 	maxDeclined = 4096
 	// maxDeclinedBytes limits the size of their topics in the same way.
 	maxDeclinedBytes = 1 << 20
+	// maxDeclinedForQoS0 replaces maxDeclined for a QoS 0 message.
+	maxDeclinedForQoS0 = maxDeclined / 2
 	// reviewDelay batches the reviews, each of which reads the stored members or writes a report.
 	reviewDelay = 50 * time.Millisecond
 )
@@ -69,7 +72,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 	d, limit := &g.declined, maxDeclined
 	others := g.groups.clustered || g.hasOfflineMembersLocked()
 	if rec.QoS == 0 { // it is only for connected members, and must leave room for QoS 1 and 2
-		others, limit = rec.Offset >= 0 && len(g.part.share.Peers) > 0, limit/2
+		others, limit = rec.Offset >= 0 && len(g.part.share.Peers) > 0, maxDeclinedForQoS0
 	}
 	if !others {
 		g.opts.Dropped.Drop(g.name, rec, why)
@@ -177,7 +180,10 @@ func (g *Group) retryDeclinedLocked(lineup uint64) {
 // members have declined them, and asked holds the hashes of their client IDs.
 func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool, lineup uint64) {
 	began := time.Now()
-	readerOf, err := g.opts.StoredReaders(g.name, func(client string) bool { return asked[xxhash.Sum64String(client)] })
+	skipsPurged := g.mayDeclinedBlock()
+	readerOf, err := g.opts.StoredReaders(g.name, func(client string) bool {
+		return asked[xxhash.Sum64String(client)] || (skipsPurged && g.isPurged(client))
+	})
 	if err != nil {
 		g.opts.Log.Warn("failed to look up the members of a shared subscription; will retry", "group", g.name, "err", err)
 		return
@@ -206,6 +212,19 @@ func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool
 		g.opts.Log.Warn("a shared subscription waits for a member that may read its messages", "group", g.name, "client", awaited,
 			"messages", len(d.list), "hint", "connect that client, or delete its session")
 	}
+}
+
+// mayDeclinedBlock reports whether the group may have to wait at its next declined message.
+func (g *Group) mayDeclinedBlock() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.declined.list) >= maxDeclinedForQoS0 || g.declined.bytes >= maxDeclinedBytes
+}
+
+// isPurged reports whether a stored member is certainly under a ban with purge.
+func (g *Group) isPurged(client string) bool {
+	s, err := g.opts.Store.Load(client)
+	return err == nil && s != nil && g.opts.IsPurged(client, s.Principal)
 }
 
 func (g *Group) dropDeclinedLocked(m *declinedMessage, why drop.Reason) {

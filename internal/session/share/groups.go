@@ -40,6 +40,9 @@ type Options struct {
 	// StoredReaders loads the members of a group that have a stored session, unless skip returns
 	// true. readerOf returns the client ID of one that may read a topic, or "" if there is none.
 	StoredReaders func(group string, skip func(client string) bool) (readerOf func(name string) string, err error)
+	// IsPurged reports whether a session is under a ban with purge. No group waits for such a
+	// member. It must not block.
+	IsPurged func(client, user string) bool
 	// Task wraps run in a background task, and returns a function that schedules the task. Calls to
 	// run must not overlap, and may block on the store. If run returns true, the task must be
 	// scheduled again immediately.
