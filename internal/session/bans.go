@@ -3,13 +3,37 @@ package session
 import (
 	"context"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
+
+// checkBans returns an error if clientID or the address is banned, whoever the user may be.
+func (l *link) checkBans(clientID string) *mqtt.Error {
+	return banFault(l.policy.bans.Check(clientID, "", l.peer.Addr.Addr()))
+}
+
+// checkLoginBans returns an error if an authenticated client is banned.
+func (l *link) checkLoginBans() *mqtt.Error {
+	return banFault(l.policy.bans.CheckAuthenticated(l.id, l.principal, l.peer.Addr.Addr()))
+}
+
+// banFault returns the error for a ban, or nil if b is nil. The reason for the ban is meant for
+// operators, so it is logged but not sent to the client.
+func banFault(b *ban.Ban) *mqtt.Error {
+	if b == nil {
+		return nil
+	}
+	key, _, _ := b.CutUser()
+	return &mqtt.Error{
+		Code: mqtt.Banned, Reason: "the client is banned", LogFields: []any{"ban", string(key.Kind) + " " + key.Value, "note", b.Reason},
+	}
+}
 
 // DisconnectBanned disconnects all clients that match a ban.
 func (m *Manager) DisconnectBanned() {
 	for _, c := range m.allClients() {
-		if fault := c.checkBans(c.id); fault != nil {
+		if fault := c.checkLoginBans(); fault != nil {
 			c.login.endLogin(fault)
 		}
 	}
@@ -20,7 +44,7 @@ func (m *Manager) DisconnectBanned() {
 func (m *Manager) EndPurged(ctx context.Context) error {
 	var ending []*Client
 	for _, c := range m.allClients() {
-		if fault := c.checkBans(c.id); fault != nil && m.opts.Bans.Purges(c.id, c.principal) {
+		if fault := c.checkLoginBans(); fault != nil && m.opts.Bans.Purges(c.id, c.principal) {
 			c.login.endLogin(fault)
 			ending = append(ending, c)
 		}
@@ -56,13 +80,23 @@ func (e *env) purgesWill(client, principal string, w *store.Will) bool {
 }
 
 func (c *Client) countFlapping() {
-	if c.m.IsDiskSlow() {
+	flapping := c.m.opts.Flapping
+	if flapping == nil || c.m.IsDiskSlow() {
 		return
 	}
-	switch banned, err := c.m.opts.Flapping.Connected(c.id); {
+
+	var banned bool
+	var err error
+	if c.m.opts.IsolateUsers {
+		banned, err = flapping.ConnectedAs(c.id, c.principal)
+	} else {
+		banned, err = flapping.Connected(c.id)
+	}
+
+	switch {
 	case err != nil:
 		c.m.log.Warn("failed to ban a flapping client", "client", c.id, "err", err)
 	case banned:
-		c.m.log.Warn("banned a flapping client", "client", c.id, "address", c.peer.Addr, "key", "flappingLimit")
+		c.m.log.Warn("banned a flapping client", "client", c.id, "address", c.peer.Addr, "key", "flappingLimit", "user", c.principal)
 	}
 }

@@ -299,18 +299,6 @@ func (l *link) age() time.Duration { return time.Duration(l.env.now()-l.opened) 
 // reading.
 const slowConnect = 500 * time.Millisecond
 
-// checkBans returns an error if clientID, the user or the address is banned. The reason for the ban
-// is meant for operators, so it is logged but not sent to the client.
-func (l *link) checkBans(clientID string) *mqtt.Error {
-	b := l.policy.bans.Check(clientID, l.principal, l.peer.Addr.Addr())
-	if b == nil {
-		return nil
-	}
-	return &mqtt.Error{
-		Code: mqtt.Banned, Reason: "the client is banned", LogFields: []any{"ban", string(b.Kind) + " " + b.Value, "note", b.Reason},
-	}
-}
-
 // authRequest returns an authentication request that describes the client and its connection.
 func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 	return &auth.Request{

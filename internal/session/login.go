@@ -74,7 +74,7 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if who.Recheck != nil || who.IsOld != nil {
 		*li.checks.edit() = loginChecks{who.Recheck, who.IsOld}
 	}
-	if fault := li.checkBans(li.id); fault != nil {
+	if fault := li.checkLoginBans(); fault != nil {
 		return fault
 	}
 	li.authz.perms.Store(li.policy.rules.Load().For(li.id, li.principal, who.Rules))

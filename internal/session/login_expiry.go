@@ -36,7 +36,7 @@ func (c *Client) watchLogin() *mqtt.Error {
 	if c.login.recheck() != nil {
 		c.m.rechecks.schedule(c)
 	}
-	return c.checkBans(c.id) // DisconnectBanned could not see the client until now
+	return c.checkLoginBans() // DisconnectBanned could not see the client until now
 }
 
 func (e *expiries) add(c *Client) {

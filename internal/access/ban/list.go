@@ -68,7 +68,10 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 			return b
 		}
 	}
-	return nil
+	if user == "" {
+		return nil
+	}
+	return l.findScoped(clientID, user)
 }
 
 // Add bans the given key, replacing any earlier ban. A duration of 0 makes the ban permanent. The
@@ -105,14 +108,24 @@ func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) erro
 	return l.change(b, maxAutomatic, replica.Unsynced)
 }
 
-// Lift ends a ban.
+// Lift ends a ban. For a client ID, it also ends the scoped bans of all users.
 func (l *List) Lift(key Key) error {
 	l.write.Lock()
 	defer l.write.Unlock()
-	if b := l.Get(key); b == nil || !l.isActive(b, l.now().UnixMilli()) {
+	active := slices.DeleteFunc(l.listWithScoped(key), func(k Key) bool {
+		b := l.Get(k)
+		return b == nil || !l.isActive(b, l.now().UnixMilli())
+	})
+	if len(active) == 0 {
 		return ErrNotFound
 	}
-	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, replica.Urgent)
+
+	for _, k := range active {
+		if err := l.change(&Ban{Key: k, Lifted: true}, MaxEntries, replica.Urgent); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // change stores a new version of a ban. The caller must hold l.write.

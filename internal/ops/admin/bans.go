@@ -47,10 +47,21 @@ type BanPage struct {
 
 func (a *Admin) banOf(b *ban.Ban) Ban {
 	out := Ban{Kind: string(b.Kind), Value: b.Value, Reason: b.Reason, By: b.By, Since: time.UnixMilli(b.Version).UTC(), Purge: b.Purge}
+	if plain, user, isScoped := b.CutUser(); isScoped {
+		out.Value, out.Reason = plain.Value, b.Reason+describeScope(user)
+	}
 	if b.Expires != 0 {
 		out.Expires = new(a.opts.Bans.Expiry(b).UTC())
 	}
 	return out
+}
+
+// describeScope returns the text that follows the reason of a ban that applies to only one user.
+func describeScope(user string) string {
+	if user == "" {
+		return "; applies only to anonymous clients"
+	}
+	return "; applies only to the user " + user
 }
 
 // Bans lists the bans in effect. after is the Next field of the previous page, or "" for the first
@@ -70,7 +81,7 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 
 // FindBan returns a ban that applies to a client ID, a user or an address, or nil if there is none.
 func (a *Admin) FindBan(client, user string, address netip.Addr) *Ban {
-	if b := a.opts.Bans.Check(client, user, address); b != nil {
+	if b := a.opts.Bans.CheckAuthenticated(client, user, address); b != nil {
 		return new(a.banOf(b))
 	}
 	return nil
