@@ -229,6 +229,7 @@ func (n *Node) sessionOptions() session.Options {
 		WillGrace:    c.Meta.WillGrace,
 
 		Binding:     auth.Binding(c.Auth.BindClientID),
+		Users:       n.users,
 		Bans:        n.bans,
 		Flapping:    ban.NewFlapping(n.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
 		RecheckTick: recheckTick(c),

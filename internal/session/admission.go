@@ -50,6 +50,9 @@ func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	if c.hasGivenUp() {
 		return c.m.gaveUp()
 	}
+	if fault := c.checkIDBeforeClaim(p); fault != nil {
+		return fault
+	}
 	return c.beginSession(p)
 }
 

@@ -42,17 +42,13 @@ func (s unwrappingStore) Get(at store.Position) (store.Record, error) {
 	return rec, err
 }
 
-// loadOrAdopt loads the client's stored session. If the session was imported without a user that
-// this broker can verify, it first makes the client's user its owner.
-func (c *Client) loadOrAdopt() (*store.Session, error) {
+// adoptSession makes the client's user the owner of a session that was imported without a user that
+// this broker can verify. It returns the session as it is stored afterwards.
+func (c *Client) adoptSession(s *store.Session) (*store.Session, error) {
 	sessions := c.m.opts.Store
-	s, err := sessions.Load(c.id)
-	if err != nil || s == nil || !c.mayAdopt(s) {
-		return s, err
-	}
 	// Only the previous principal may connect, and only a connected session can change its
 	// principal.
-	s, err = sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry})
+	s, err := sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry})
 	if err != nil {
 		return nil, err
 	}

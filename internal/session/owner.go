@@ -15,10 +15,21 @@ import (
 // checkStoredSession runs the checks that are possible before this node owns the session. early is
 // the currently stored session, which another node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
-	early, err := c.loadOrAdopt()
+	early, err := c.m.opts.Store.Load(c.id)
 	if err != nil {
 		return nil, c.connackFault(err)
 	}
+	if fault := c.checkID(p, early); fault != nil {
+		return nil, fault
+	}
+
+	if early != nil && c.mayAdopt(early) {
+		early, err = c.adoptSession(early)
+		if err != nil {
+			return nil, c.connackFault(err)
+		}
+	}
+
 	if fault := c.checkSession(p, early); fault != nil {
 		return nil, fault
 	}
@@ -50,9 +61,8 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // CONNECT instead if the other user is still connected, or if an anonymous client would replace a
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
-	owner := []any{"owner", old.Principal}
 	if old.ConnectedElsewhere || (c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing) {
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
+		return otherUsersIDFault(old.Principal, ownerHint)
 	}
 	if err := c.deleteOtherUsersSession(old); err != nil {
 		return c.connackFault(err)

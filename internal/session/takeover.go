@@ -66,9 +66,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:
-			return &mqtt.Error{
-				Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: []any{"other", old.peer.Addr, "owner", old.principal},
-			}
+			return otherUsersIDFault(old.principal, ownerHint, "other", old.peer.Addr)
 		}
 		again := time.After(time.Minute)
 		if old.principal == c.principal {

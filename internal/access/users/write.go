@@ -137,6 +137,15 @@ func (l *List) Refresh(ctx context.Context) error {
 	return err
 }
 
+// RefreshAll is like Refresh, but returns ErrNotCurrent if a change may still be missing.
+func (l *List) RefreshAll(ctx context.Context) error {
+	current, err := l.catchUp(ctx, false)
+	if err == nil && !current {
+		return ErrNotCurrent
+	}
+	return err
+}
+
 func (l *List) catchUp(ctx context.Context, toAdd bool) (current bool, err error) {
 	if l.cluster == nil {
 		return true, nil

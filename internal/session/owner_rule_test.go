@@ -1,0 +1,207 @@
+package session
+
+import (
+	"context"
+	"iter"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestIDRule(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		request idRequest
+		want    idDecision
+	}{
+		{"an unused ID", idRequest{}, idAllowed},
+		{"another's session", idRequest{owner: protected}, idOfOwner},
+		{"another's name", idRequest{namesake: protected}, idOfNamesake},
+		{"another's name and session", idRequest{namesake: protected, owner: protected}, idOfNamesake},
+		{"resuming under another's name", idRequest{resumes: true, namesake: protected}, idAllowed},
+		{"a name beats a session", idRequest{isOwnName: true, namesake: protected, owner: protected}, idAllowed},
+		{"a token's name does not", idRequest{isOwnName: true, owner: protected}, idOfOwner},
+		{"a bound session beats a name", idRequest{isOwnName: true, namesake: protected, owner: protected, ownerIsBound: true}, idOfOwner},
+		{"unless its owner is banned", idRequest{isOwnName: true, namesake: protected, ownerIsBound: true}, idAllowed},
+		{"a binding beats all", idRequest{isBound: true, namesake: protected, owner: protected, ownerIsBound: true}, idAllowed},
+		{"an unknown owner", idRequest{owner: maybeProtected}, idNeedsUserList},
+		{"an unknown name", idRequest{namesake: maybeProtected}, idNeedsUserList},
+		{"a known owner needs no list", idRequest{namesake: maybeProtected, owner: protected}, idOfOwner},
+		{"resuming needs no list", idRequest{resumes: true, namesake: maybeProtected}, idAllowed},
+		{"an unused own name needs no list", idRequest{isOwnName: true, namesake: maybeProtected}, idAllowed},
+		{"a known own name needs no list", idRequest{isOwnName: true, namesake: protected, owner: maybeProtected}, idAllowed},
+	} {
+		if got := tt.request.decide(); got != tt.want {
+			t.Errorf("%s: got decision %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+// isolateIDs turns the rule on, with the given stored users. Any name can still log in.
+func (b *broker) isolateIDs(names ...string) *users.List {
+	list, err := users.Open(users.Options{})
+	testutil.Must(b.t, err)
+	b.enroll(list, names...)
+	b.m.opts.IsolateUsers, b.m.opts.Users = true, list
+	method := auth.Method{Name: auth.LoginUsers, Authenticator: auth.NewUsers(list, "")}
+	b.m.opts.Chains = map[string]*auth.Chain{"tcp": auth.NewChain(method)}
+	return list
+}
+
+func (b *broker) enroll(list *users.List, names ...string) {
+	for _, name := range names {
+		_, err := list.Set(b.t.Context(), []users.Change{{Name: name}})
+		testutil.Must(b.t, err)
+	}
+}
+
+// visit connects and disconnects, and reports whether a session was resumed.
+func (b *broker) visit(id, user string, want mqtt.ReasonCode, change ...func(*mqtt.Connect)) bool {
+	b.t.Helper()
+	cl, ack := b.tryConnect(mqtt.V5, id, append(change, as(user))...)
+	if ack.Code != want {
+		b.t.Fatalf("%q with the ID %q got %v, want %v", user, id, ack.Code, want)
+	}
+	if want != mqtt.Success && cl.c.holding() != holdsNothing {
+		b.t.Errorf("the refused CONNECT of %q has claimed the ID %q", user, id)
+	}
+	cl.gone()
+	return ack.SessionPresent
+}
+
+func TestIDOfUnprotectedSessions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		b.isolateIDs("app", "pump")
+		for i, owner := range []string{"", "token", store.Importing, store.AnyUser} {
+			id := strconv.Itoa(i)
+			b.visit(id, owner, mqtt.Success, keep)
+			if adopted := b.visit(id, "pump", mqtt.Success, keep); adopted != (owner == store.AnyUser) {
+				t.Errorf("the session of %q was adopted: %t", owner, adopted)
+			}
+			b.visit(id, "app", mqtt.NotAuthorized)
+		}
+
+		b.visit("expires", "app", mqtt.Success, keep)
+		b.clock.move(2 * time.Hour)
+		b.visit("expires", "pump", mqtt.Success)
+
+		b.visit("app", "app", mqtt.Success, keep)
+		b.m.opts.NoAuth = true
+		b.visit("app", "", mqtt.Success)
+	})
+}
+
+func TestIDThatBecomesAName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		list := b.isolateIDs("pump")
+		b.visit("valve", store.AnyUser, mqtt.Success, keep)
+		squatter, _ := b.connect(mqtt.V5, "meter", as("pump"), keep)
+		b.enroll(list, "meter", "valve")
+
+		b.visit("meter", "pump", mqtt.NotAuthorized)
+		b.visit("meter", "meter", mqtt.NotAuthorized)
+		squatter.nothing()
+		squatter.gone()
+		if !b.visit("meter", "pump", mqtt.Success, keep) {
+			t.Error("the earlier session was not resumed")
+		}
+		b.visit("meter", "meter", mqtt.Success)
+		b.visit("meter", "pump", mqtt.NotAuthorized, keep)
+		b.visit("meter", "", mqtt.NotAuthorized)
+
+		b.visit("valve", "pump", mqtt.NotAuthorized, keep)
+		if !b.visit("valve", "valve", mqtt.Success, keep) {
+			t.Error("the user did not adopt the imported session under its name")
+		}
+	})
+}
+
+// After a shutdown, a CONNECT cancels the will of a clean session.
+func TestIDWithPendingWill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.caps.Will, b.grace = true, time.Minute })
+		b.connect(mqtt.V5, "backend", as("app"), func(p *mqtt.Connect) {
+			p.HasWill, p.Will.Topic, p.Will.Payload = true, []byte("state"), []byte("offline")
+		})
+		b.restart()
+		b.isolateIDs("app", "pump")
+		watcher, _ := b.connect(mqtt.V5, "watcher")
+		watcher.subscribe("state", 0)
+
+		b.visit("backend", "pump", mqtt.NotAuthorized)
+		b.clock.move(2 * time.Minute)
+		watcher.wantPublish("state", "offline", 0)
+		b.visit("backend", "pump", mqtt.Success)
+	})
+}
+
+// laggingUsers is a users.Cluster whose state the test sets.
+type laggingUsers struct {
+	hasList, isCurrent bool
+	err                error
+	merge              func() // runs once, at the next CatchUp
+}
+
+func (l *laggingUsers) HasList() bool                               { return l.hasList }
+func (*laggingUsers) HasOldNodes() bool                             { return false }
+func (*laggingUsers) Write(context.Context, iter.Seq[[]byte]) error { return nil }
+
+func (l *laggingUsers) CatchUp(context.Context, bool) (bool, error) {
+	if merge := l.merge; merge != nil {
+		l.merge = nil
+		merge()
+	}
+	return l.isCurrent, l.err
+}
+
+func TestIDWithoutCurrentUsers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, others := newBroker(t), &laggingUsers{}
+		list := b.isolateIDs()
+		b.visit("backend", "app", mqtt.Success, keep)
+		list.Join(others)
+
+		b.visit("backend", "pump", mqtt.ServerUnavailable)
+		b.visit("unused", "pump", mqtt.ServerUnavailable)
+		b.visit("pump", "pump", mqtt.Success)
+		b.visit("", "pump", mqtt.Success)
+
+		others.hasList = true
+		for _, err := range []error{store.ErrUnavailable, nil} {
+			others.err = err
+			b.visit("backend", "pump", mqtt.ServerUnavailable)
+			b.visit("unused", "pump", mqtt.Success)
+		}
+
+		others.isCurrent, others.merge = true, func() { b.enroll(list, "app") }
+		b.visit("backend", "pump", mqtt.NotAuthorized)
+		if !b.visit("backend", "app", mqtt.Success, keep) {
+			t.Error("the owner has lost its session")
+		}
+	})
+}
+
+// A node whose view lacks the owner's session accepts a clean CONNECT without waiting. The session
+// log then rejects it.
+func TestIDAnnouncedOnAnotherNode(t *testing.T) {
+	for name, change := range map[string]func(*mqtt.Connect){"clean": func(*mqtt.Connect) {}, "persistent": keep} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			c := newCluster(t, 2)
+			owner, _ := c.nodes[0].connect(mqtt.V5, "backend", as("app"), change)
+			c.nodes[1].Announce("backend", "pump")
+			owner.nothing()
+			c.nodes[1].Gone("backend")
+			owner.nothing()
+			owner.subscribe("t", 1)
+		})
+	}
+}
