@@ -103,13 +103,3 @@ func (e *env) noteQueueUse(filter string) {
 			"hint", "it is treated as an ordinary filter; set queuePrefix=true to make it a shared subscription as in EMQX")
 	}
 }
-
-// unsubscribeFilter removes the subscription that a filter of UNSUBSCRIBE names, and reports
-// whether it existed. A stored subscription keeps its meaning when queuePrefix changes, so a $queue
-// filter names both the shared and the ordinary subscription.
-func (c *Client) unsubscribeFilter(filter string, w *suback, i uint64) bool {
-	shared, isQueue := topic.ExpandQueue(filter)
-	// While the prefix is disabled, a client that has both must have asked for them separately.
-	existed := isQueue && (c.m.opts.QueuePrefix || c.subscription(filter) == nil) && c.unsubscribeOne(shared, w, i)
-	return c.unsubscribeOne(filter, w, i) || existed
-}

@@ -309,6 +309,16 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 	return nil
 }
 
+// unsubscribeFilter removes the subscription that a filter of UNSUBSCRIBE names, and reports
+// whether it existed. A stored subscription keeps its meaning when queuePrefix changes, so a $queue
+// filter names both the shared and the ordinary subscription.
+func (c *Client) unsubscribeFilter(filter string, w *suback, i uint64) bool {
+	shared, isQueue := topic.ExpandQueue(filter)
+	// While the prefix is disabled, a client that has both must have asked for them separately.
+	existed := isQueue && (c.m.opts.QueuePrefix || c.subscription(filter) == nil) && c.unsubscribeOne(shared, w, i)
+	return c.unsubscribeOne(filter, w, i) || existed
+}
+
 // unsubscribeOne removes the subscription with the given filter, and reports whether it existed.
 func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
 	s := c.subscription(filter)
