@@ -144,7 +144,7 @@ func (b *backlog) storeIsReady() {
 }
 
 // deliverPage delivers as much of a page as the client has room for, and switches to live delivery
-// at the end of the log. If the subscriptions have changed since the page was read, it discards the
+// at the end of the log. If the index has been replaced since the page was read, it discards the
 // page, which is then read again.
 func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	b.mu.Lock()

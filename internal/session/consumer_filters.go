@@ -209,9 +209,11 @@ func (c *Consumer) removeFilters(ctx context.Context, skips bool) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	removed := make([]*subscription, len(changes))
 	for i := range changes {
-		c.leaveQueuesLocked(subscriptionOf(&changes[i].Subscription))
+		removed[i] = subscriptionOf(&changes[i].Subscription)
 	}
+	c.leaveQueuesLocked(removed...)
 	return nil
 }
 

@@ -3,33 +3,24 @@ package session
 import (
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // This file creates and removes the records of ended filters; see store.EndedFilter. The heirs of a
 // subscription are the session's other subscriptions that may match its pending messages.
 
-// handOverBacklog lets the heirs of s inherit its pending messages, and waits until that is
-// durable. It must succeed before s is removed. The record has no effect while s exists.
-func (c *Client) handOverBacklog(s *subscription) error {
+// handOverBacklogs lets the heirs of the given subscriptions inherit their pending messages, and
+// waits until that is durable. It must succeed before they are removed, because a store can refuse
+// one change and accept the next. A record has no effect while its subscription exists.
+func (c *Client) handOverBacklogs(ending []*subscription) error {
+	if len(ending) == 0 {
+		return nil
+	}
 	var writes store.WriteGroup
 	c.changeMu.Lock()
 	c.mu.Lock()
-	var changes []store.Change
-	if e := c.out.handOverLocked(s); e != nil {
-		changes = c.out.retireEndedLocked()
-		if limit := c.m.opts.Limits.Subscriptions; !c.subs.ended.Fits(e.Filter, limit) {
-			c.m.log.Warn("a client has too many ended subscriptions with a backlog", "client", c.id, "limit", limit,
-				"key", "maxSubscriptions", "hint", "nothing is lost, but it can receive messages from before its new subscriptions")
-			e.Filter = store.AnyTopic
-		}
-		c.subs.ended = c.subs.ended.With(e)
-		if c.expiry != 0 {
-			// After a crash, an heir with QoS 1 would repeat the completed QoS 2 deliveries.
-			changes = append(changes, *c.out.progress.buildChangeLocked(), subscribing(c.id, e.Subscription()))
-		}
-	}
+	changes := c.out.keepEndedLocked(c.out.handOverLocked(ending))
 	c.mu.Unlock()
 	for i := range changes {
 		c.m.opts.Store.Change(&changes[i], writes.Add(), 0)
@@ -38,50 +29,99 @@ func (c *Client) handOverBacklog(s *subscription) error {
 	return writes.Wait()
 }
 
-// handOverLocked prepares the cursors for the end of s. It returns the record that the heirs need,
-// or nil if no pending message precedes their start.
-func (out *sender) handOverLocked(s *subscription) *store.EndedFilter {
-	if out.hasEnded() || !s.hasBacklog() {
+// handOverLocked prepares the cursors for the end of the given subscriptions. It returns a record
+// for each one that may have a pending message before the start of an heir. They are also heirs of
+// each other, because a crash can keep any of them alive.
+func (out *sender) handOverLocked(ending []*subscription) (records []*store.EndedFilter) {
+	if out.hasEnded() || !slices.ContainsFunc(ending, (*subscription).hasBacklog) {
 		return nil
 	}
-	e := &store.EndedFilter{Filter: s.Filter, QoS: s.QoS, NoLocal: s.NoLocal, Since: s.Since, Spans: map[store.Queue]store.Span{}}
-	heirs := out.subs.heirsOf(s)
-	if len(heirs) == 0 {
-		return nil
-	}
-	latest := map[store.Queue]int64{}
-	for _, heir := range heirs {
-		e.Until = max(e.Until, heir.Since)
-		for _, at := range heir.Start {
-			latest[at.Queue] = max(latest[at.Queue], at.Offset)
+	sorted := out.subs.sorted()
+	finishedBelow := oncePerQueue(func(q store.Queue) int64 {
+		if !sorted.reread[q] {
+			out.cursors.leaveLiveDelivery(q, out.subs.all)
+			sorted.reread[q] = out.cursors.Find(q) != nil
+			out.schedule()
 		}
+		return out.finishedBelowLocked(q)
+	})
+
+	for _, s := range ending {
+		if !s.hasBacklog() {
+			continue
+		}
+		heirs, found := sorted.latestHeirOf(s)
+		if !found {
+			continue
+		}
+		spans := map[store.Queue]store.Span{}
+		backlog, _ := out.subs.ended.BacklogStart(s.Start, s.Since) // s may be an heir itself
+		for _, q := range out.env.opts.Store.Queues(s.Filter) {
+			if max(startIn(backlog, q), finishedBelow(q)) < heirs.offsets[q] {
+				spans[q] = store.Span{From: startIn(s.Start, q), To: heirs.offsets[q]}
+			}
+		}
+		if len(spans) > 0 {
+			records = append(records, &store.EndedFilter{
+				Filter: s.Filter, QoS: s.QoS, NoLocal: s.NoLocal, Since: s.Since, Until: heirs.since, Spans: spans,
+			})
+		}
+	}
+	return records
+}
+
+// keepEndedLocked adds the records to the session, and returns the changes that store them. Those
+// for which there is no room are merged into one for all topics.
+func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change {
+	if len(records) == 0 {
+		return nil
+	}
+	changes := out.retireEndedLocked()
+	limit, key := out.env.opts.Limits.Subscriptions, "maxSubscriptions"
+	if limit > fewSubscriptions && out.policy.memory.Level() >= memory.Refuse {
+		limit, key = fewSubscriptions, "memoryLimit"
 	}
 
-	backlog, _ := out.subs.ended.BacklogStart(s.Start, s.Since) // s may be an heir itself
-	for _, q := range out.env.opts.Store.Queues(s.Filter) {
-		out.cursors.leaveLiveDelivery(q, out.subs.all)
-		if max(startIn(backlog, q), out.finishedBelowLocked(q)) < latest[q] {
-			e.Spans[q] = store.Span{From: startIn(s.Start, q), To: latest[q]}
+	var kept []*store.EndedFilter
+	var merged *store.EndedFilter
+	for _, e := range records {
+		if out.subs.ended.Fits(e.Filter, limit) {
+			kept = append(kept, e)
+		} else {
+			e.Filter, merged = store.AnyTopic, e
 		}
+		out.subs.putEnded(e)
 	}
-	out.schedule()
-	if len(e.Spans) == 0 {
+	if merged != nil {
+		kept = append(kept, merged)
+		out.env.log.Warn("a client has too many ended subscriptions with a backlog", "client", out.id, "limit", limit,
+			"key", key, "hint", "nothing is lost, but it can receive messages from before its new subscriptions")
+	}
+	if out.expiry == 0 {
 		return nil
 	}
-	return e
+
+	// After a crash, an heir with QoS 1 would repeat the completed QoS 2 deliveries.
+	changes = append(changes, *out.progress.buildChangeLocked())
+	for _, e := range kept {
+		changes = append(changes, subscribing(out.id, e.Subscription()))
+	}
+	return changes
+}
+
+// oncePerQueue caches the results of find.
+func oncePerQueue(find func(store.Queue) int64) func(store.Queue) int64 {
+	offsets := map[store.Queue]int64{}
+	return func(q store.Queue) int64 {
+		if _, found := offsets[q]; !found {
+			offsets[q] = find(q)
+		}
+		return offsets[q]
+	}
 }
 
 // hasBacklog reports whether s is a filter whose messages wait in the log for this session.
 func (s *subscription) hasBacklog() bool { return s.QoS > 0 && s.share == "" && !s.p2p() }
-
-func (set *subscriptionSet) heirsOf(s *subscription) (heirs []*subscription) {
-	for _, other := range set.all {
-		if other != s && other.hasBacklog() && topic.Overlaps(s.Filter, other.Filter) {
-			heirs = append(heirs, other)
-		}
-	}
-	return heirs
-}
 
 func startIn(start []store.Position, q store.Queue) int64 {
 	if i := slices.IndexFunc(start, func(at store.Position) bool { return at.Queue == q }); i >= 0 {
@@ -107,19 +147,7 @@ func (out *sender) retireEndedLocked() (changes []store.Change) {
 	if out.subs.ended == nil {
 		return nil
 	}
-	finished := map[store.Queue]int64{}
-	for _, e := range out.subs.ended.All() {
-		pending := false
-		for q, span := range e.Spans {
-			if _, found := finished[q]; !found {
-				finished[q] = out.finishedBelowLocked(q)
-			}
-			pending = pending || finished[q] < span.To
-		}
-		if pending {
-			continue
-		}
-		out.subs.ended = out.subs.ended.Without(e)
+	for _, e := range out.subs.removeEnded(oncePerQueue(out.finishedBelowLocked)) {
 		if out.expiry != 0 {
 			changes = append(changes, unsubscribing(out.id, e.Subscription().Filter))
 		}
@@ -139,6 +167,7 @@ func (out *sender) retireEnded() {
 
 // beginEndedAt is subscription.beginAtLocked for the ended filters.
 func (set *subscriptionSet) beginEndedAt(at store.Position) {
+	set.forgetOrder() // the starts of the subscriptions move too
 	for _, e := range set.ended.All() {
 		if span, found := e.Spans[at.Queue]; found {
 			e.Spans[at.Queue] = store.Span{From: max(span.From, at.Offset), To: span.To}

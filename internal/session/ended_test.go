@@ -14,22 +14,37 @@ import (
 )
 
 // edit runs the steps of a script: "+FILTER" subscribes at QoS 2, "0FILTER" subscribes at QoS 0,
-// and "-FILTER" unsubscribes. Any other step is a topic to which pub publishes.
+// and "-FILTER" unsubscribes. Commas join such steps into one packet. Any other step is a topic to
+// which pub publishes.
 func (cl *client) edit(pub *client, script string) {
 	cl.t.Helper()
 	for step := range strings.FieldsSeq(script) {
 		switch step[0] {
-		case '+':
-			cl.subscribe(step[1:], 2)
-		case '0':
-			cl.subscribe(step[1:], 0)
+		case '+', '0':
+			cl.packet(packetOfStep(step))
+			cl.next(mqtt.SUBACK, &mqtt.Suback{Type: mqtt.SUBACK})
 		case '-':
-			cl.packet(&mqtt.Unsubscribe{PacketID: 4, Filters: [][]byte{[]byte(step[1:])}})
+			cl.packet(packetOfStep(step))
 			cl.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
 		default:
 			pub.send(step, step, 1)
 		}
 	}
+}
+
+func packetOfStep(step string) packet {
+	sub, unsub := &mqtt.Subscribe{PacketID: 4}, &mqtt.Unsubscribe{PacketID: 4}
+	for part := range strings.SplitSeq(step, ",") {
+		f := mqtt.SubscribeFilter{Filter: []byte(part[1:])}
+		if part[0] == '+' {
+			f.QoS = 2
+		}
+		sub.Filters, unsub.Filters = append(sub.Filters, f), append(unsub.Filters, f.Filter)
+	}
+	if step[0] == '-' {
+		return unsub
+	}
+	return sub
 }
 
 // drain makes room on a full connection, and expects exactly the given messages of a script.
@@ -76,6 +91,10 @@ func TestBacklogSurvivesUnsubscribe(t *testing.T) {
 		"quiet chain":      {"+a/1 a/1 +a/+ -a/1 +# -a/+", "a/1", 2},
 		"narrow link":      {"+a/+ a/1 a/2 +a/1 -a/+ +# -a/1", "a/1", 2},
 		"back and forth":   {"+a/+ a/1 +a/# -a/+ a/2 +a/+ -a/# a/3 +a/# -a/+", "a/1 a/2 a/3", 2},
+		"one packet":       {"+a +b a b c +# -a,-b,-a", "a b", 2},
+		"chain at once":    {"+a/1 a/1 a/2 +a/+ a/3 +# -a/+,-a/1", "a/1 a/3", 2},
+		"lowered at once":  {"+a +b a b 0a,+#,0b", "a b", 2},
+		"raised again":     {"+a a 0a,+a", "a", 0},
 		"beyond the limit": {"+a +b a b +# -a -b +c c +d -d ++ -c -# +# -+", "a b c", 4},
 	} {
 		for _, then := range []string{"clean", "connected", "reconnect", "crash"} {

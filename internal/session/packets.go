@@ -143,6 +143,9 @@ func (c *Client) Quiet() {
 	if c.out.cursors.Live() { // catch-up reads again if the index changes
 		c.subs.index = nil
 	}
+	if c.isLive() && c.expiry == 0 { // the housekeeping visits only persistent sessions
+		c.out.retireEndedLocked()
+	}
 	c.scratch = nil
 }
 

@@ -9,7 +9,10 @@ import (
 // filters. This must happen before the session can switch to live delivery. The unroute method
 // undoes it.
 func (c *Client) watchSubscriptions(old *store.Session) error {
-	subs := subscriptionSet{ended: old.Ended()}
+	var subs subscriptionSet
+	for _, e := range old.Ended().All() {
+		subs.putEnded(e)
+	}
 	var queuedBelow []store.Position
 	for sub := range old.Filters() {
 		s := subscriptionOf(sub)

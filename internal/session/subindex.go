@@ -1,13 +1,15 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// subIndex finds the non-shared subscriptions of one session that match a topic. It is immutable,
-// and is replaced when the subscriptions change.
+// subIndex finds the non-shared subscriptions of one session that match a topic. It is replaced
+// when the subscriptions change, but see outlives.
 type subIndex struct {
 	few    []*router.Subscription
 	many   *topic.Trie[*router.Subscription] // nil if a linear scan of the few field is cheaper
@@ -15,7 +17,8 @@ type subIndex struct {
 	shared []*router.Subscription            // the match method ignores these
 	client string                            // the client ID
 
-	hasSlash bool // one of the filters in few ends in a slash; see store.Spelling
+	hasSlash bool  // one of the filters in few ends in a slash; see store.Spelling
+	removed  int64 // the subscriptionSize of its entries that have ended; link.mu guards it
 }
 
 func newSubIndex(client string, subs []*subscription) *subIndex {
@@ -42,8 +45,24 @@ func newSubIndex(client string, subs []*subscription) *subIndex {
 	return x
 }
 
+// outlives notes the end of s, and reports whether the index can stay in use. Catch-up then neither
+// rebuilds a large index nor discards a page for each UNSUBSCRIBE. setSize is subscriptionSet.size.
+func (x *subIndex) outlives(s *subscription, setSize int64) bool {
+	const wasteDivisor = 8 // nobody accounts for the memory of removed subscriptions
+	x.removed += subscriptionSize(s.name())
+	return x.many != nil && s.share == "" && x.removed <= setSize/wasteDivisor
+}
+
 // match appends to dst the subscriptions whose filters match the given topic.
 func (x *subIndex) match(dst []*router.Subscription, name string) []*router.Subscription {
+	dst = x.matchWithEnded(dst, name)
+	if x.removed > 0 {
+		dst = slices.DeleteFunc(dst, func(s *router.Subscription) bool { return s.Ended })
+	}
+	return dst
+}
+
+func (x *subIndex) matchWithEnded(dst []*router.Subscription, name string) []*router.Subscription {
 	if x.p2p != nil && topic.Addressee(name) == x.client {
 		dst = append(dst, x.p2p)
 	}
@@ -58,10 +77,11 @@ func (x *subIndex) match(dst []*router.Subscription, name string) []*router.Subs
 	return dst
 }
 
-// matches reports whether any subscription matches the given topic.
+// matches reports whether any subscription matches the given topic. It includes the ended ones,
+// because store.Query.Match runs without the lock and must not change.
 func (x *subIndex) matches(name string) bool {
 	var room [4]*router.Subscription
-	return len(x.match(room[:0], name)) > 0
+	return len(x.matchWithEnded(room[:0], name)) > 0
 }
 
 // filters returns the filters of the subscriptions with QoS 1 or 2.
@@ -71,7 +91,7 @@ func (x *subIndex) filters() []string {
 		all = append(all, topic.AddressedTo(x.client))
 	}
 	for _, s := range x.few {
-		if s.QoS > 0 {
+		if s.QoS > 0 && !s.Ended {
 			all = append(all, s.Filter)
 		}
 	}

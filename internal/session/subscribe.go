@@ -2,7 +2,6 @@ package session
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -40,22 +39,57 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 	if c.authz.remote != nil {
 		c.authz.authorizeSubscribe(subs, codes)
 	}
-	for i, s := range subs {
+	c.grantAll(&p, w)
+	w.complete(-1, nil)
+	return nil
+}
+
+// grantAll activates and stores the subscriptions in w. Lowering a subscription to QoS 0 ends its
+// backlog, so those filters come last, and share one handover.
+func (c *Client) grantAll(p *mqtt.Subscribe, w *suback) {
+	c.changeMu.Lock()
+	if c.isLive() { // finished records must not count against the new subscriptions
+		c.out.retireEnded()
+	}
+	c.changeMu.Unlock()
+
+	var lowered subscriptionSet
+	var postponed []int
+	for i, s := range w.subs {
 		if s == nil {
 			continue
 		}
-		if code := c.route(s); code != mqtt.Success {
-			codes[i] = code
-			continue
+		if old := c.subscription(s.name()); old != nil && old.hasBacklog() && s.QoS == 0 {
+			lowered.put(old)
 		}
-		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
-		c.writeSubscription(s, w, uint64(i))
-		if c.m.opts.LogSubscriptions {
-			c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(p.Filters[i].Filter), "qos", byte(codes[i]))
+		if lowered.find(s.name()) != nil { // if a filter is repeated, its last options still win
+			postponed = append(postponed, i)
+		} else {
+			c.grant(p, w, i)
 		}
 	}
-	w.complete(-1, nil)
-	return nil
+
+	err := c.handOverBacklogs(lowered.all)
+	for _, i := range postponed {
+		if err != nil {
+			w.Codes[i] = c.storeCode(err, msgSubscriptionRefused)
+		} else {
+			c.grant(p, w, i)
+		}
+	}
+}
+
+func (c *Client) grant(p *mqtt.Subscribe, w *suback, i int) {
+	s := w.subs[i]
+	if code := c.route(s); code != mqtt.Success {
+		w.Codes[i] = code
+		return
+	}
+	w.Codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
+	c.writeSubscription(s, w, uint64(i))
+	if c.m.opts.LogSubscriptions {
+		c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(p.Filters[i].Filter), "qos", s.QoS)
+	}
 }
 
 // newSubscription validates one filter of a SUBSCRIBE. If it returns no subscription, the reason
@@ -103,11 +137,6 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 // route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It
 // may block on the store.
 func (c *Client) route(s *subscription) mqtt.ReasonCode {
-	if old := c.subscription(s.name()); old != nil && s.QoS == 0 { // that ends its backlog too
-		if err := c.handOverBacklog(old); err != nil {
-			return c.storeCode(err, msgSubscriptionRefused)
-		}
-	}
 	s.Since = c.m.now()
 	start, err := c.m.opts.Store.Watch(s.Filter)
 	if err != nil {
@@ -183,8 +212,9 @@ func (c *Client) checkSubscriptionQuotaLocked(s *subscription) *mqtt.Error {
 			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
 			LogFields: []any{"filter", s.Filter, "limit", c.policy.subscriptions, "key", "maxSubscriptions"},
 		}
-	// A device that was admitted gets its first few, because many ignore a refusal.
-	case n >= fewSubscriptions && c.policy.memory.Level() >= memory.Refuse:
+	// A device that was admitted gets its first few, because many ignore a refusal. An ended
+	// filter takes as much memory as a subscription, and its UNSUBSCRIBE cannot be refused.
+	case n+c.subs.ended.Len() >= fewSubscriptions && c.policy.memory.Level() >= memory.Refuse:
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "the broker is short of memory", LogFields: []any{"filter", s.Filter, "key", "memoryLimit"},
 		}
@@ -235,15 +265,16 @@ func (w *suback) complete(i int, err error) {
 	}
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
-	if w.Type == mqtt.UNSUBACK && i >= 0 && err == nil {
-		w.c.leaveQueuesLocked(w.subs[i])
-	}
 	if i < 0 {
 		w.c.in.otherAcks++
 	}
 	w.pending--
 	if w.pending > 0 {
 		return
+	}
+	// After a failure, which ends the connection, a stored subscription may still need its cursors.
+	if w.Type == mqtt.UNSUBACK && !w.c.hasEnded() {
+		w.c.leaveQueuesLocked(w.subs...)
 	}
 	status := w.c.env.sys.All() // a value that is set after SUBACK arrives only as a live message
 	if w.c.mayAckLocked() {
@@ -287,112 +318,9 @@ func (w *suback) failed(i int, err error) {
 	w.c.unrouteOne(w.subs[i])
 }
 
-// unsubscribe handles UNSUBSCRIBE.
-func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
-	var p mqtt.Unsubscribe
-	if err := p.Decode(c.version, h.Flags, body); err != nil {
-		return err
-	}
-	w := &suback{
-		c: c, pending: 1, subs: make([]*subscription, len(p.Filters)),
-		Suback: mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Filters))},
-	}
-	for i, f := range p.Filters {
-		canceled := string(f) == CaughtUpTopic && c.out.order.cancelMarker()
-		if !c.unsubscribeFilter(string(f), w, uint64(i)) && !canceled {
-			w.Codes[i] = mqtt.NoSubscriptionExisted
-		} else if c.m.opts.LogSubscriptions {
-			c.m.opts.Log.Info("client unsubscribed", "client", c.id, "filter", string(f))
-		}
-	}
-	w.complete(-1, nil)
-	return nil
-}
-
-// unsubscribeFilter removes the subscription that a filter of UNSUBSCRIBE names, and reports
-// whether it existed. A stored subscription keeps its meaning when queuePrefix changes, so a $queue
-// filter names both the shared and the ordinary subscription.
-func (c *Client) unsubscribeFilter(filter string, w *suback, i uint64) bool {
-	shared, isQueue := topic.ExpandQueue(filter)
-	// While the prefix is disabled, a client that has both must have asked for them separately.
-	existed := isQueue && (c.m.opts.QueuePrefix || c.subscription(filter) == nil) && c.unsubscribeOne(shared, w, i)
-	return c.unsubscribeOne(filter, w, i) || existed
-}
-
-// unsubscribeOne removes the subscription with the given filter, and reports whether it existed.
-func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
-	s := c.subscription(filter)
-	if s == nil || s.p2p() {
-		return false
-	}
-	if err := c.handOverBacklog(s); err != nil {
-		w.failed(int(i), err)
-	}
-	c.changeMu.Lock()
-	defer c.changeMu.Unlock()
-	if !c.isLive() { // the subscription stays, because its backlog may not have been handed over
-		return true
-	}
-	c.unrouteOne(s)
-	c.migrates = false // a second SUBSCRIBE for the filter must not migrate again
-	if c.expiry == 0 {
-		return true
-	}
-	c.mu.Lock()
-	w.pending++
-	w.subs[i] = s
-	c.mu.Unlock()
-	if mine := c.member.adoptShared(s); mine != nil {
-		c.m.opts.Store.Change(mine, nil, 0)
-	}
-	c.m.opts.Store.Change(&store.Change{Kind: store.Unsubscribe, Client: c.id, Subscription: store.Subscription{Filter: filter}}, w, i)
-	return true
-}
-
-// leaveQueuesLocked drops the cursors of the queues that only s covered, so that a resumed session
-// does not read them needlessly.
-func (c *Client) leaveQueuesLocked(s *subscription) {
-	// an imported backlog keeps its progress in a cursor
-	if s.share != "" || c.out.hasImportedLocked() {
-		return
-	}
-	left := c.m.opts.Store.Queues(s.Filter)
-	for _, other := range c.subs.all {
-		if len(left) == 0 {
-			return
-		}
-		if other.share == "" {
-			theirs := c.m.opts.Store.Queues(other.Filter)
-			left = slices.DeleteFunc(left, func(q store.Queue) bool { return slices.Contains(theirs, q) })
-		}
-	}
-	c.out.cursors.remove(left)
-}
-
 // subscription returns the subscription with the given filter, or nil if there is none.
 func (c *Client) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.subs.find(filter)
-}
-
-// unrouteOne removes s, unless it has been replaced or the connection has ended.
-func (c *Client) unrouteOne(s *subscription) {
-	c.mu.Lock()
-	if c.hasEnded() || c.subs.find(s.name()) != s {
-		c.mu.Unlock()
-		return
-	}
-	c.subs.remove(s)
-	s.Ended = true
-	if len(c.retained.replays) > 0 { // its replay may be waiting for the store, ahead of other work
-		c.schedule()
-	}
-	c.mu.Unlock()
-	if s.share != "" {
-		c.member.leaveGroup(s)
-	} else {
-		c.m.opts.Router.Remove(&s.Subscription)
-	}
-	c.m.opts.Store.Unwatch(s.Filter)
 }

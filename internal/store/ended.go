@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"container/heap"
 	"maps"
 	"math"
 	"slices"
@@ -87,16 +88,44 @@ type EndedFilters struct {
 	byFilter map[string]*EndedFilter
 	trie     *topic.Trie[*EndedFilter] // all but AnyTopic
 	bounds   EndedFilter               // includes every entry
+
+	// Each filter is listed once, so that Retire need not look at all of them: under one queue in
+	// which it had a backlog at its last check, or else as unchecked.
+	waiting   map[Queue]*spanEnds
+	unchecked []string
+}
+
+type spanEnd struct {
+	filter string
+	to     int64
+}
+
+// spanEnds implements heap.Interface, with the lowest offset first.
+type spanEnds []spanEnd
+
+func (h *spanEnds) Len() int           { return len(*h) }
+func (h *spanEnds) Less(i, j int) bool { return (*h)[i].to < (*h)[j].to }
+func (h *spanEnds) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *spanEnds) Push(end any)       { *h = append(*h, end.(spanEnd)) }
+
+func (h *spanEnds) Pop() any {
+	last := len(*h) - 1
+	end := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return end
 }
 
 // With adds e, and returns the set. It extends e to the backlog of the entry that e replaces.
 func (set *EndedFilters) With(e *EndedFilter) *EndedFilters {
 	if set == nil {
-		set = &EndedFilters{byFilter: map[string]*EndedFilter{}, trie: topic.NewTrie[*EndedFilter]()}
+		set = &EndedFilters{byFilter: map[string]*EndedFilter{}, trie: topic.NewTrie[*EndedFilter](), waiting: map[Queue]*spanEnds{}}
 		set.bounds = EndedFilter{Since: e.Since, Spans: map[Queue]Span{}}
 	}
 	if old := set.byFilter[e.Filter]; old != nil {
 		e.include(old)
+		e.Filter = old.Filter // one copy of the text is enough
+	} else {
+		set.unchecked = append(set.unchecked, e.Filter)
 	}
 	set.byFilter[e.Filter] = e
 	if e.Filter != AnyTopic {
@@ -106,16 +135,57 @@ func (set *EndedFilters) With(e *EndedFilter) *EndedFilters {
 	return set
 }
 
-// Without removes an entry, and returns the set.
-func (set *EndedFilters) Without(e *EndedFilter) *EndedFilters {
-	delete(set.byFilter, e.Filter)
+// Retire removes the entries whose spans the session has finished. It returns the set and those
+// entries. finishedBelow returns the offset below which the session needs no message of a queue.
+func (set *EndedFilters) Retire(finishedBelow func(Queue) int64) (rest *EndedFilters, retired []*EndedFilter) {
+	if set == nil {
+		return nil, nil
+	}
+	due := set.unchecked
+	set.unchecked = nil
+	for q, ends := range set.waiting {
+		for ends.Len() > 0 && (*ends)[0].to <= finishedBelow(q) {
+			due = append(due, heap.Pop(ends).(spanEnd).filter)
+		}
+	}
+
+	for _, filter := range due {
+		e := set.byFilter[filter]
+		if set.listAsWaiting(e, finishedBelow) {
+			continue
+		}
+		retired = append(retired, e)
+		delete(set.byFilter, filter)
+		if filter != AnyTopic {
+			set.trie.Update(filter, func(*EndedFilter, bool) (*EndedFilter, bool) { return nil, false })
+		}
+	}
 	if len(set.byFilter) == 0 {
-		return nil
+		return nil, retired
 	}
-	if e.Filter != AnyTopic {
-		set.trie.Update(e.Filter, func(*EndedFilter, bool) (*EndedFilter, bool) { return nil, false })
+	return set, retired
+}
+
+// listAsWaiting lists e under a queue in which it has a backlog, and reports whether there is one.
+func (set *EndedFilters) listAsWaiting(e *EndedFilter, finishedBelow func(Queue) int64) bool {
+	for q, span := range e.Spans {
+		if finishedBelow(q) < span.To {
+			if set.waiting[q] == nil {
+				set.waiting[q] = &spanEnds{}
+			}
+			heap.Push(set.waiting[q], spanEnd{e.Filter, span.To})
+			return true
+		}
 	}
-	return set
+	return false
+}
+
+// Len returns the number of entries.
+func (set *EndedFilters) Len() int {
+	if set == nil {
+		return 0
+	}
+	return len(set.byFilter)
 }
 
 // Fits reports whether a filter can be stored, in a set of at most limit entries.

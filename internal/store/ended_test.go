@@ -57,3 +57,29 @@ func TestInheritedBacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestRetireChecksOnlyFinishedFilters(t *testing.T) {
+	const n = 200
+	var set *EndedFilters
+	for i := range int64(n) {
+		filter := strings.Repeat("x", int(i)) // the first is AnyTopic
+		set = set.With(&EndedFilter{Filter: filter, Spans: map[Queue]Span{0: {0, 1}}})
+		set, _ = set.Retire(func(Queue) int64 { return 0 })
+		set = set.With(&EndedFilter{Filter: filter, Spans: map[Queue]Span{0: {0, (n - i) / 2}, 1: {0, n - i}}})
+	}
+
+	checks := 0
+	for offset := int64(1); offset <= n; offset++ {
+		var retired []*EndedFilter
+		set, retired = set.Retire(func(Queue) int64 {
+			checks++
+			return offset
+		})
+		if len(retired) != 1 || retired[0].Spans[1].To != offset {
+			t.Fatalf("retired %v at offset %d", retired, offset)
+		}
+	}
+	if set != nil || checks > 12*n {
+		t.Errorf("%d filters are left after %d checks", set.Len(), checks)
+	}
+}
