@@ -125,7 +125,9 @@ func (m *member) leaveGroup(s *subscription) {
 		return
 	}
 	m.mu.Lock()
-	m.groups = slices.DeleteFunc(slices.Clone(m.groups), func(o *share.Group) bool { return o == g })
+	if i := slices.Index(m.groups, g); i >= 0 {
+		m.groups = slices.Delete(m.groups, i, i+1)
+	}
 	m.mu.Unlock()
 }
 
@@ -133,7 +135,7 @@ func (m *member) leaveGroup(s *subscription) {
 // remains an offline member.
 func (m *member) leaveGroups() {
 	m.mu.Lock()
-	groups := m.groups
+	groups := slices.Clone(m.groups)
 	stays := m.expiry != 0
 	back := m.out.window.takeShared(stays)
 	m.mu.Unlock()
