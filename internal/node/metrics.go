@@ -61,7 +61,9 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	s.OfflineSessions = max(s.StoredSessions-int64(s.Clients.Persistent), 0)
 	s.DelayedMessages, s.DelayedBytes = n.store.CountDelayed()
-	s.Holders = metrics.Holders{Connections: n.server.LargestUser(), Memory: n.pressure.LargestUser(), Retained: n.sessions.LargestRetainer()}
+	s.Holders = metrics.Holders{
+		Connections: n.server.LargestUser(), Memory: n.pressure.LargestUser(), Retained: n.sessions.LargestRetainer(),
+	}
 	s.Certificates = n.certificates.expiries()
 	s.SurvivesPowerLoss, _ = n.describeDurability()
 	if n.control.LogDropped != nil {

@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
@@ -238,5 +240,43 @@ func TestRetainedShareAllowsWhatDoesNotGrow(t *testing.T) {
 				t.Fatalf("step %d: %+v", i, step)
 			}
 		}
+	})
+}
+
+func TestMemoryShare(t *testing.T) {
+	testutil.Simulate(t, "standalone", func(t *testing.T) {
+		// About a megabyte is free, and no collection ever shows the subscriptions.
+		cfg, pump := nodetest.Config(t, "", fleetSettings(t, "memoryLimit=64MB", "flushDiskType=ASYNC_FLUSH")...), asDevice("pump")
+		var percent atomic.Int64
+		percent.Store(77)
+		control := node.Control{Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * percent.Load() }}
+		n := &simulated{t: t, harness: nodetest.Start(t, cfg, nodetest.Options{Control: control})}
+		filter := func(i int) string { return fmt.Sprint(i, "/", strings.Repeat("x", 60_000)) }
+		fill := func(id string) *mqtttest.Client {
+			c := n.Connect(id, pump, mqtttest.Persistent)
+			for i := range 14 {
+				if code := c.TrySubscribe(1, filter(i))[0]; (code == mqtt.QuotaExceeded) != (i >= 11) {
+					t.Fatalf("%s got %v for filter %d", id, code, i)
+				}
+			}
+			return c
+		}
+		fill("pumpa0").Disconnect()
+		fill("pump")
+		n.Connect("meter", asDevice("meter")).Subscribe(filter(0), 1)
+
+		// Above its share, the user keeps what it has, but cannot load a second session.
+		c := n.Connect("pump", pump, mqtttest.Persistent)
+		c.Subscribe(filter(0), 2)
+		sharedLimit{grab: grabClients(mqtt.ServerBusy, mqtttest.Persistent)}.expect(n, "pump", "a", 1, 0)
+		c.Unsubscribe(filter(0), filter(1))
+		c.Subscribe(filter(20), 1)
+		c.Disconnect()
+		n.Connect("pumpa0", pump, mqtttest.Persistent)
+
+		percent.Store(85)
+		time.Sleep(time.Second)
+		n.expectHolder(health.MemoryShort, "pump")
+		n.Connect("meter", asDevice("meter")).Subscribe("fleet/meter", 1)
 	})
 }

@@ -105,7 +105,7 @@ func (c *conn) checkProxyCertificate() error {
 
 // describePeer returns the session's view of the peer. It must be called after the handshakes.
 func (c *conn) describePeer(state *tls.ConnectionState) session.Peer {
-	peer := session.Peer{Addr: c.sock.peer(), Listener: c.l.name, TLS: state, Pool: c.l.pool}
+	peer := session.Peer{Addr: c.sock.peer(), Listener: c.l.name, TLS: state}
 	if c.sock.proxied != nil {
 		peer.ProxyCommonName = c.sock.proxied.commonName
 	}

@@ -26,7 +26,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
@@ -35,21 +34,22 @@ import (
 
 // Server owns listeners and connections. It is safe for concurrent use.
 type Server struct {
-	opts                Options
-	fdLimited           bool // Options.MaxConn was lowered to fit the open file limit
-	log                 *slog.Logger
-	throttledLog        *throttle.Logger // rate-limited log for events that clients cause
-	limits              limits
-	inPool              pool                    // input buffers
-	outPool             pool                    // queued output
-	loops               atomic.Pointer[loops]   // nil if there are no event loops
-	lanes               [flushing]admissionLane // by laneID
-	stats               counters
-	quic                quic.Budget
-	allConns, quicConns limit.Pool    // by user; see poolFor
-	readAhead           atomic.Int64  // bytes in the read-ahead buffers of all connections
-	clock               atomic.Uint32 // current scanner tick
-	pace                struct {
+	opts         Options
+	fdLimited    bool // Options.MaxConn was lowered to fit the open file limit
+	log          *slog.Logger
+	throttledLog *throttle.Logger // rate-limited log for events that clients cause
+	limits       limits
+	inPool       pool                    // input buffers
+	outPool      pool                    // queued output
+	loops        atomic.Pointer[loops]   // nil if there are no event loops
+	lanes        [flushing]admissionLane // by laneID
+	stats        counters
+	quic         quic.Budget
+	allConns     limit.Pool // see shares.go
+	quicConns    limit.Pool
+	readAhead    atomic.Int64  // bytes in the read-ahead buffers of all connections
+	clock        atomic.Uint32 // current scanner tick
+	pace         struct {
 		sync.Mutex
 		until time.Time // see pause
 	}
@@ -94,36 +94,9 @@ func New(o Options) (*Server, error) {
 	if err := s.fitFileLimit(descriptors.Limit()); err != nil {
 		return nil, err
 	}
-	s.allConns = limit.Pool{Limit: s.opts.MaxConn, Key: "maxConn"}
-	if s.fdLimited {
-		s.allConns.Key = "LimitNOFILE"
-	}
-	s.quicConns = limit.Pool{Limit: s.opts.MaxQUIC, Key: "memoryLimit", Parent: &s.allConns}
+	s.initPools()
 	return s, nil
 }
-
-// poolFor returns the narrowest connection limit that applies to a new listener.
-func (s *Server) poolFor(o *Listener) *limit.Pool {
-	wider := &s.allConns
-	if o.Kind == QUIC {
-		wider = &s.quicConns
-	}
-	if o.MaxConn == 0 {
-		return wider
-	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, l := range s.listeners {
-		if l.name == o.name() { // another address of the same listener
-			return l.pool
-		}
-	}
-	return &limit.Pool{Limit: o.MaxConn, Key: "listener." + o.name() + ".maxConn", Parent: wider}
-}
-
-// LargestUser returns the user that has the most connections.
-func (s *Server) LargestUser() fair.Holder { return s.allConns.Largest() }
 
 // Start begins accepting connections on all listeners, including those that are added later.
 func (s *Server) Start() error {

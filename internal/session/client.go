@@ -1,6 +1,8 @@
 package session
 
 import (
+	"sync/atomic"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -27,6 +29,8 @@ type Client struct {
 
 	m    *Manager
 	task pool.State
+	// charged is what the client counts toward its user's memory; see quota_memory.go.
+	charged atomic.Uint32
 
 	// These fields are set while CONNECT is handled. Only the reader goroutine changes them later.
 	keepAlive uint16         // seconds

@@ -13,6 +13,7 @@ func (c *Client) Closed(reason string) {
 	c.m.connections.Release(c.limitKey())
 	c.mu.Lock()
 	c.stopLocked(phaseEnded)
+	c.chargeMemory(0)
 	c.mu.Unlock()
 	if c.holding() == holdsNothing {
 		c.markGone()

@@ -41,12 +41,17 @@ type Conn interface {
 	Gone() bool
 }
 
+// PooledConn is a Conn that counts toward connection limits.
+type PooledConn interface {
+	// Pool returns the narrowest of those limits.
+	Pool() *limit.Pool
+}
+
 // Peer describes the other end of a connection.
 type Peer struct {
 	Addr     netip.AddrPort
 	Listener string               // "tcp", "tls", "ws", "wss"
 	TLS      *tls.ConnectionState // nil without TLS
-	Pool     *limit.Pool          // the narrowest connection limit; may be nil
 
 	ProxyCommonName string // see auth.Request
 }

@@ -175,15 +175,19 @@ func (c *Client) openSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	defer release()
-	if fault := c.checkTimeout(will.MayCancel(early)); fault != nil {
-		return fault
-	}
 
 	w := will.FromConnect(p, c.principal)
 	if w != nil {
 		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.policy.tag
 		w.Granted = c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).FromAuth
 	}
+	if fault := c.admitMemory(p, early, w); fault != nil {
+		return fault
+	}
+	if fault := c.checkTimeout(will.MayCancel(early)); fault != nil {
+		return fault
+	}
+
 	old, err := c.connect(p, early, w)
 	if err != nil {
 		return c.connackFault(err)
@@ -312,6 +316,7 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 		// set before CONNACK is sent, so that Manager.Client finds every client that has received
 		// one
 		c.setPhaseLocked(phaseLive)
+		c.recountMemoryLocked()
 		c.sendPacketLocked(a)
 		if superseded {
 			c.endLocked(mqtt.SessionTakenOver, connectedAgain)

@@ -78,7 +78,7 @@ func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change 
 	}
 	changes := out.retireEndedLocked()
 	limit, key := out.env.opts.Limits.Subscriptions, "maxSubscriptions"
-	if limit > fewSubscriptions && out.policy.memory.Level() >= memory.Refuse {
+	if limit > fewSubscriptions && out.lacksMemoryFor(records) {
 		limit, key = fewSubscriptions, "memoryLimit"
 	}
 
@@ -92,6 +92,7 @@ func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change 
 		}
 		out.subs.putEnded(e)
 	}
+	out.owner.recountMemoryLocked()
 	if merged != nil {
 		kept = append(kept, merged)
 		out.env.log.Warn("a client has too many ended subscriptions with a backlog", "client", out.id, "limit", limit,
@@ -107,6 +108,14 @@ func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change 
 		changes = append(changes, subscribing(out.id, e.Subscription()))
 	}
 	return changes
+}
+
+func (out *sender) lacksMemoryFor(records []*store.EndedFilter) bool {
+	var size int64
+	for _, e := range records {
+		size += subscriptionSize(e.Filter)
+	}
+	return out.policy.memory.Level() >= memory.Refuse || out.policy.memory.CheckShare(out.principal, size) != nil
 }
 
 // oncePerQueue caches the results of find.
@@ -152,6 +161,7 @@ func (out *sender) retireEndedLocked() (changes []store.Change) {
 			changes = append(changes, unsubscribing(out.id, e.Subscription().Filter))
 		}
 	}
+	out.owner.recountMemoryLocked()
 	return changes
 }
 

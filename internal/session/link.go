@@ -77,6 +77,8 @@ type linkOwner interface {
 	findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.Cause, error)
 	// hasBacklogLocked reports whether stored messages may be waiting for the client.
 	hasBacklogLocked() bool
+	// recountMemoryLocked is called when the subscriptions have changed.
+	recountMemoryLocked()
 }
 
 // schedule makes the client's background task run at least once more.
@@ -101,7 +103,11 @@ func (l *link) stopLocked(next phase) {
 }
 
 func (l *link) limitKey() limit.Client {
-	return limit.Client{Addr: l.peer.Addr, User: l.principal, Pool: l.peer.Pool, Slot: &l.slot}
+	key := limit.Client{Addr: l.peer.Addr, User: l.principal, Slot: &l.slot}
+	if conn, ok := l.conn.(PooledConn); ok {
+		key.Pool = conn.Pool()
+	}
+	return key
 }
 
 // end closes the connection. A connected MQTT 5 client is sent DISCONNECT first.

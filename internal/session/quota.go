@@ -16,7 +16,11 @@ func (c *Client) countConnection(other *Client) *mqtt.Error {
 	if other != nil {
 		old = other.limitKey()
 	}
-	return c.m.connections.Join(c.limitKey(), old)
+	fault := c.m.connections.Join(c.limitKey(), old)
+	if fault == nil && other != nil {
+		c.charged.Store(other.charged.Swap(0)) // the session stays in memory
+	}
+	return fault
 }
 
 // needsSessionShare reports whether p adds to the persistent sessions of a user that is limited to
@@ -60,7 +64,9 @@ func (c *Client) reserveSession(p *mqtt.Connect, stored *store.Session) (release
 }
 
 func (m *Manager) tooManySessions(cause error) *mqtt.Error {
-	e := &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: tooManySessions, LogFields: []any{"limit", m.opts.Limits.Sessions, "key", "maxSessions"}}
+	e := &mqtt.Error{
+		Code: mqtt.QuotaExceeded, Reason: tooManySessions, LogFields: []any{"limit", m.opts.Limits.Sessions, "key", "maxSessions"},
+	}
 	return limit.Explain(e, m.opts.Store.Usage().Sessions.Largest("the sessions"), cause,
 		"raise maxSessions, or delete unused sessions with rocketmqtt sessions delete --offline")
 }

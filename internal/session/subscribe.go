@@ -190,6 +190,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	s.Start, s.Since = start, c.subs.ended.After(s.Since)
 	c.authz.limitToReadableLocked(s)
 	c.subs.put(s)
+	c.recountMemoryLocked()
 	if n := c.subs.countFiltersLocked(); n == 2 {
 		c.subs.setMany(true) // the first subscription needs the flag too
 	} else {
@@ -215,9 +216,10 @@ func (c *Client) checkSubscriptionQuotaLocked(s *subscription) *mqtt.Error {
 	// A device that was admitted gets its first few, because many ignore a refusal. An ended
 	// filter takes as much memory as a subscription, and its UNSUBSCRIBE cannot be refused.
 	case n+c.subs.ended.Len() >= fewSubscriptions && c.policy.memory.Level() >= memory.Refuse:
-		return &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: "the broker is short of memory", LogFields: []any{"filter", s.Filter, "key", "memoryLimit"},
-		}
+		return c.shortOfMemory(mqtt.QuotaExceeded, nil, "filter", s.Filter)
+	}
+	if err := c.policy.memory.CheckShare(c.principal, subscriptionSize(s.name())); err != nil {
+		return c.shortOfMemory(mqtt.QuotaExceeded, err, "filter", s.Filter)
 	}
 	return nil
 }

@@ -132,6 +132,7 @@ func (c *Client) removeSubscriptionLocked(s *subscription) bool {
 		return false
 	}
 	c.subs.remove(s)
+	c.recountMemoryLocked()
 	if len(c.retained.replays) > 0 { // its replay may be waiting for the store, ahead of other work
 		c.schedule()
 	}

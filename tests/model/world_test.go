@@ -177,7 +177,7 @@ func (w *world) newMessage(from *device, s step) *message {
 		m.retain, m.size = true, 0
 	}
 	if !m.retain {
-		m.maxExpiry, _ = time.ParseDuration(w.settings.text("maxMessageExpiry")) // 0 if it is not set
+		m.maxExpiry, _ = time.ParseDuration(w.settings.text("maxMessageExpiry")) // 0 if unset
 	}
 	w.messages = append(w.messages, m)
 	return m
