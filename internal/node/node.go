@@ -310,6 +310,7 @@ func (n *Node) serverOptions() server.Options {
 		Handler:        handler{n.sessions},
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
+		IsolateUsers:   c.Quotas.IsolateUsers,
 		ConnectTimeout: c.Connections.ConnectTimeout,
 		WebSocketPing:  config.NegativeIfNever(c.Connections.WebSocketPing),
 		ExplainWait:    func(e *mqtt.Error) *mqtt.Error { return n.sessions.ExplainWait(e) },

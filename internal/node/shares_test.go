@@ -191,6 +191,18 @@ func TestConnectionShareAllowsTakeovers(t *testing.T) {
 	}
 }
 
+func TestRefusedSocketsLeaveRoom(t *testing.T) {
+	testutil.Simulate(t, "standalone", func(t *testing.T) {
+		n := simulate(t, fleetSettings(t, "maxConn=20")...)
+		for i := range 30 { // none of them is closed
+			c := n.Dial(mqtt.V5)
+			c.MustSend(mqtttest.Hello(fmt.Sprint(i), asDevice("pump")))
+			mqtttest.Expect[mqtt.Connack](c)
+		}
+		n.Connect("meter", asDevice("meter"))
+	})
+}
+
 func TestSessionShareAllowsWhatExists(t *testing.T) {
 	testutil.Simulate(t, "standalone", func(t *testing.T) {
 		l, pump := storedLimits()[0], asDevice("pump")
@@ -248,7 +260,7 @@ func TestMemoryShare(t *testing.T) {
 		// About a megabyte is free, and no collection ever shows the subscriptions.
 		cfg, pump := nodetest.Config(t, "", fleetSettings(t, "memoryLimit=64MB", "flushDiskType=ASYNC_FLUSH")...), asDevice("pump")
 		var percent atomic.Int64
-		percent.Store(77)
+		percent.Store(72)
 		control := node.Control{Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * percent.Load() }}
 		n := &simulated{t: t, harness: nodetest.Start(t, cfg, nodetest.Options{Control: control})}
 		filter := func(i int) string { return fmt.Sprint(i, "/", strings.Repeat("x", 60_000)) }

@@ -32,7 +32,7 @@ func (c *conn) end() {
 	c.notifySession()
 	c.leaveWork()
 	// An in-process pipe is unbuffered, so its peer has already read everything.
-	if _, isPipe := c.sock.unattached().(pipe); dead || isPipe {
+	if _, isPipe := c.sock.unattached().(pipe); dead || isPipe || !c.s.mayLinger(c) {
 		c.release()
 		return
 	}

@@ -46,6 +46,8 @@ type Options struct {
 	// Linger is how long a client has, after that output is written, to read the last packets and
 	// close its socket [1 s].
 	Linger time.Duration
+	// IsolateUsers omits Linger while connections or memory are nearly used up.
+	IsolateUsers bool
 	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
 	FlushTimeout time.Duration
 	// WebSocketPing is how long the server may be silent on a WebSocket that may have come through

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
@@ -41,3 +42,19 @@ func (s *Server) LargestUser() fair.Holder { return s.allConns.Largest() }
 
 // Pool implements session.PooledConn.
 func (c *conn) Pool() *limit.Pool { return c.l.pool }
+
+// mayLinger reports whether a connection that has ended may wait for its peer to close it. It no
+// longer counts against a user, so a device could otherwise fill the others' room with sockets that
+// were refused.
+func (s *Server) mayLinger(c *conn) bool {
+	if !s.opts.IsolateUsers || c.overLimit {
+		return true
+	}
+	isCrowded := func(open, most int) bool { return most > 0 && open > most*9/10 }
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needsRoom := isCrowded(len(s.conns)-s.overLimit, s.opts.MaxConn) || isCrowded(s.byListener[c.l.name], c.l.maxConn) ||
+		s.opts.Memory.Level() > memory.Normal
+	return s.stopping || !needsRoom
+}

@@ -9,7 +9,7 @@ import (
 // This file counts the estimated memory of a client against its user. See docs/design/isolation.md.
 
 const (
-	idleConnectionSize = 2 << 10
+	idleConnectionSize = 3 << 10
 	tlsSize            = 6 << 10 // in addition
 	chargeUnit         = 64      // of Client.charged, which has only 32 bits
 )

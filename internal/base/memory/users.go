@@ -13,7 +13,7 @@ import (
 // userMemory divides the memory below the level Slow among the users.
 type userMemory struct {
 	usage   fair.Usage
-	ceiling atomic.Int64 // the use at which Slow begins, or 0 if nobody watches the memory
+	ceiling atomic.Int64 // the use at which Slow ends, or 0 if nobody watches the memory
 	rest    atomic.Int64 // the bytes in use that count against no user
 	peak    int64        // the highest usage since the last fresh sample; only Watch uses it
 }
@@ -52,7 +52,7 @@ func (p *Pressure) CheckShare(user string, n int64) error {
 
 // little returns an amount that always counts as free. Traffic can make memory short too, and
 // ordinary devices must not be refused for that before the level Refuse.
-func (u *userMemory) little() int64 { return u.ceiling.Load() / 256 }
+func (u *userMemory) little() int64 { return u.ceiling.Load() / 512 }
 
 // HoldsLittle reports whether a user holds a negligible part of the memory.
 func (p *Pressure) HoldsLittle(user string) bool {

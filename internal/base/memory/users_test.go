@@ -12,7 +12,7 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Pressure{IsolateUsers: true}
 		var used atomic.Int64
-		used.Store(30 * mib)
+		used.Store(25 * mib)
 		collected := used.Load()
 		go p.Watch(t.Context(), 100*mib, func(fresh bool) int64 {
 			if fresh {
@@ -41,7 +41,7 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 			t.Errorf("level %d, and %v", p.Level(), p.LargestUser())
 		}
 
-		used.Add(5 * mib)
+		used.Add(10 * mib)
 		time.Sleep(3 * time.Second)
 		if err := p.CheckShare("meter", 10<<10); err != nil || p.Level() != Slow {
 			t.Errorf("at level %d, an ordinary device got %v", p.Level(), err)

@@ -60,7 +60,7 @@ func Process(fresh bool) int64 {
 func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
 	var lastHigh, nextFresh time.Time
 	var isDoubtful bool
-	p.users.ceiling.Store(heap * slowPercent / 100)
+	p.users.ceiling.Store(heap * (slowPercent - hysteresis) / 100)
 	for {
 		// A broker that refuses work allocates little, so no collection might show that the cause
 		// is gone. Forced collections take at most a twentieth of the time.
