@@ -63,6 +63,8 @@ const maxChecked = 64
 // interest holds the claims on one filter. Both lists are sorted by offset once the scan begins.
 type interest struct {
 	checked, others []*claim
+	filter          string // for lookups in the topic index
+	from            int64  // the lowest offset of the claims
 	// kinds counts the checked claims without a limit: those with a condition, those of readers
 	// with one filter, and the rest.
 	kinds                [3]int
@@ -72,7 +74,7 @@ type interest struct {
 }
 
 func (in *interest) add(c *claim) {
-	c.interest = in
+	c.interest, in.from = in, min(in.from, c.from)
 	n := &in.kinds[min(len(c.holder.claims), 2)]
 	if c.wants != nil {
 		n = &in.kinds[0]
@@ -133,8 +135,7 @@ type pendingSet struct {
 	filters   *topic.Trie[*interest]
 	p2p       map[string]*interest // by recipient
 	inflight  map[int64][]*holder
-	query     store.Query // all filters, for lookups in the topic index
-	size      int         // the number of claims and in-flight messages
+	size      int // the number of claims and in-flight messages
 	sorted    bool
 	found     []*interest  // scratch buffer for count
 	rec       store.Record // likewise
@@ -165,7 +166,7 @@ func (set *pendingSet) add(h *holder) {
 
 func (set *pendingSet) interestIn(c *claim) (in *interest) {
 	create := func(filter string) *interest {
-		set.interests, set.query.Filters = append(set.interests, new(interest)), append(set.query.Filters, filter)
+		set.interests = append(set.interests, &interest{filter: filter, from: c.from})
 		return set.interests[len(set.interests)-1]
 	}
 	if client := c.holder.Recipient; c.filter == store.P2P {
@@ -272,16 +273,28 @@ func messageExpires(h *header, body []byte) int64 {
 func (set *pendingSet) candidates(x *index.Index, l *recordList) (all []index.Range) {
 	const recordsPerLookup = 16
 	whole := l.offsets
-	if l.isKept || int64(set.size)*recordsPerLookup > whole.To-whole.From {
+	if l.isKept {
 		return []index.Range{whole}
+	}
+
+	// A reader that has passed the segment needs none of it, however much its filter matches.
+	var query store.Query
+	for _, in := range set.interests {
+		if in.from < whole.To {
+			query.Filters = append(query.Filters, in.filter)
+		}
 	}
 	for offset := range set.inflight {
 		if offset >= whole.From && offset < whole.To {
 			all = append(all, index.Range{From: offset, To: offset + 1})
 		}
 	}
-	for from := whole.From; from < whole.To && len(set.query.Filters) > 0; {
-		step := x.Find(0, from, whole.To, &set.query)
+	if int64(len(query.Filters)+len(all))*recordsPerLookup > whole.To-whole.From {
+		return []index.Range{whole}
+	}
+
+	for from := whole.From; from < whole.To && len(query.Filters) > 0; {
+		step := x.Find(0, from, whole.To, &query)
 		all, from = append(all, step.Ranges...), step.End
 	}
 	slices.SortFunc(all, func(a, b index.Range) int { return cmp.Compare(a.From, b.From) })
