@@ -10,16 +10,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// awaitRoomLocked waits until both the pending batch and the disk have room for a record of n
-// bytes, of which the view keeps the given number. It returns that batch, and releases mu while it
-// waits.
-func (s *Store) awaitRoomLocked(class space.Class, n, inView int) (*batch, error) {
+// awaitRoomLocked waits until the pending batch, the user's share and the disk have room for a
+// record of n bytes, of which the view keeps the given number. It returns that batch, and releases
+// mu while it waits.
+func (s *Store) awaitRoomLocked(class space.Class, n, inView int, c *charge) (*batch, error) {
 	r := space.Request{Class: class, Bytes: int64(n), View: int64(inView)}
 	for {
 		b, err := s.awaitBatchLocked(n)
 		if err != nil {
 			return nil, err
 		}
+		if c.applies && !s.isWithinShareLocked(c, &r) {
+			if err := s.resolveShareLocked(c, &r); err != nil {
+				return nil, err
+			}
+			continue
+		}
+
 		switch reserved, verdict := s.ledger.Reserve(&r); verdict {
 		case space.Refuse:
 			return nil, s.reclaimer.fullError()
@@ -29,6 +36,7 @@ func (s *Store) awaitRoomLocked(class space.Class, n, inView int) (*batch, error
 			s.mu.Lock()
 		case space.Go:
 			b.reserved, b.viewBytes = b.reserved+reserved, b.viewBytes+r.View
+			s.shares.grown += r.Cost()
 			if s.checkpoint.body != nil {
 				s.addCheckpointLocked()
 			}

@@ -72,7 +72,9 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.awaitRoomLocked(space.Ordinary, size, inView)
+	c := s.chargeFor(&messages[0])
+	c.isBatch = true
+	b, err := s.awaitRoomLocked(space.Ordinary, size, inView, &c)
 	if err != nil {
 		return err
 	}
@@ -144,7 +146,11 @@ func (s *Store) preparePut(f *messageLayout, m *store.Message) {
 
 func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
 	n := int(f.h.size())
-	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n))
+	var c charge
+	if f.h.kind == kindMessage { // any other is imported, or has passed awaitRoomToRetain
+		c = s.chargeFor(m)
+	}
+	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n), &c)
 	if err != nil {
 		return err
 	}
@@ -179,7 +185,7 @@ func (s *Store) change(c *store.Change, class space.Class, done store.Completion
 		completeUnwritten(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
 			len(body), s.opts.MaxRecord, store.ErrTooLarge))
 	} else if c.Kind != store.Checkpoint || done != nil || !s.deferCheckpoint(body) {
-		if err := s.putBody(kindChange, body, class, done, token); err != nil {
+		if err := s.putChargedBody(kindChange, body, class, s.chargeForChange(c), done, token); err != nil {
 			completeUnwritten(done, token, err)
 		}
 	}
@@ -191,11 +197,15 @@ func (s *Store) change(c *store.Change, class space.Class, done store.Completion
 
 // putBody adds a record other than a message to the pending batch.
 func (s *Store) putBody(kind byte, body []byte, class space.Class, done store.Completion, token uint64) error {
+	return s.putChargedBody(kind, body, class, charge{}, done, token)
+}
+
+func (s *Store) putChargedBody(kind byte, body []byte, class space.Class, c charge, done store.Completion, token uint64) error {
 	h := s.headerFor(kind, body)
 	s.ledger.Expect(int64(2 * len(body)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.awaitRoomLocked(class, recordHeader+len(body), recordHeader+len(body))
+	b, err := s.awaitRoomLocked(class, recordHeader+len(body), recordHeader+len(body), &c)
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,8 @@ func (s *Store) commitBatch(b *batch) error {
 		}
 	}
 	fillLimit := s.ledger.Sizes().Segment
-	if !s.ledger.Usage().MayPreallocate(maxZeros) {
+	// The room that the users' shares leave on a small disk can be less than the zeros.
+	if u := s.ledger.Usage(); !u.MayPreallocate(maxZeros) || (s.opts.IsolateUsers && u.IsNearReserve(maxZeros)) {
 		fillLimit = 0
 	}
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
@@ -30,13 +29,6 @@ func (d *device) storeOverdue(n int) (expectAll func()) {
 		if got := len(readAll(d.T, d.Store, from, "t")); got != n {
 			d.Errorf("%d of %d pending messages are left", got, n)
 		}
-	}
-}
-
-func (d *device) expectFullBecause(cause string) {
-	d.Helper()
-	if e, ok := errors.AsType[*health.Error](d.Accepting()); !ok || !strings.Contains(e.Problem.Text, cause) {
-		d.Errorf("the problem is %v, want %q", e, cause)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -62,15 +63,38 @@ func (r *reclaimer) explainFull() (cause, hint string) {
 	if r.ledger.Quota() > 0 {
 		enlarge, removeOthers = "raise the quota", "raise the quota"
 	}
+	user := r.topUser.Load().Clause()
 	switch largest := max(backlog, delayed, retained); {
 	case r.ledger.Sizes().IsNegligible(largest):
 		return "the store itself holds little", removeOthers + ", or lower diskReserve"
 	case largest == backlog:
-		return cause, "let the subscribers read their backlog, delete their sessions (rocketmqtt sessions list), or " + enlarge
+		return cause + user, "let the subscribers read their backlog, delete their sessions (rocketmqtt sessions list), or " + enlarge
 	case largest == delayed:
-		return fmt.Sprintf("delayed messages take %d bytes", delayed), "cancel delayed messages, or " + enlarge
+		return fmt.Sprintf("delayed messages take %d bytes%s", delayed, user), "cancel delayed messages, or " + enlarge
 	}
-	return fmt.Sprintf("retained messages take %d bytes", retained), "delete retained messages, or " + enlarge
+	return fmt.Sprintf("retained messages take %d bytes%s", retained, user), "delete retained messages, or " + enlarge
+}
+
+// DiskHolder returns the user whose messages take most of the disk. It only loads a value, which is
+// kept up to date while Stats.NearlyFull or Stats.Full is set.
+func (s *Store) DiskHolder() fair.Holder { return *s.reclaimer.topUser.Load() }
+
+// findTopUser updates topUser, with at most 2% of the reclaimer's time. isNew means that the
+// problem is about to be reported for the first time.
+func (r *reclaimer) findTopUser(isNew bool) {
+	const interval = 10 * time.Second
+	began := time.Now()
+	if wait := r.nextTopUser.Sub(began); wait > 0 || (!isNew && wait > -interval) {
+		return
+	}
+
+	var top fair.Holder
+	c, err := r.takeCensus(r.capacity(), r.log.Next(0)) // the reclaimer's other scans report errors
+	if err == nil && !r.ledger.Sizes().IsNegligible(c.total.all.Total()) {
+		top = c.total.all.Largest("the space of pending, retained and delayed messages")
+	}
+	r.topUser.Store(&top)
+	r.nextTopUser = after(began, 50)
 }
 
 // forecastInterval is the least time between two surveys for a forecast.
@@ -89,8 +113,12 @@ func (r *reclaimer) forecast() error {
 	}
 
 	canFree, err := r.canFree(need - r.ledger.Returning().Bytes)
-	r.nearlyFull.Store(!canFree || r.returning.isStuck())
 	r.nextForecast = after(began, 20).Add(forecastInterval)
+	nearlyFull := !canFree || r.returning.isStuck()
+	if nearlyFull {
+		r.findTopUser(!r.nearlyFull.Load())
+	}
+	r.nearlyFull.Store(nearlyFull)
 	return err
 }
 

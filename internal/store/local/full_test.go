@@ -46,7 +46,7 @@ func fill(t *testing.T, s *local.Store, publishers, size int) int {
 
 // subscribeOffline creates an offline session that subscribes to filter, so that matching messages
 // become pending. It returns the position at which the subscription starts.
-func subscribeOffline(t *testing.T, s *local.Store, client, filter string) (from store.Position) {
+func subscribeOffline(t testing.TB, s *local.Store, client, filter string) (from store.Position) {
 	t.Helper()
 	at, err := s.Watch(filter)
 	if err != nil {

@@ -55,6 +55,7 @@ type Store struct {
 	requested   requests
 	streams     streamEnds
 	held        heldMessages
+	shares      diskShares
 	refuse      error // if not nil, every append fails with this error
 	committing  bool  // a goroutine is using writer
 	closing     bool  // the committer exits once nothing is pending
@@ -220,6 +221,9 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		s.stopTasks()
 		return err
+	}
+	if s.opts.IsolateUsers {
+		s.guessShares()
 	}
 	s.tasks.Go(s.trim)
 	s.tasks.Go(func() { s.ledger.Maintain(s.stop, s.opts.CheckInterval) })

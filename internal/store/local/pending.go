@@ -340,13 +340,13 @@ func (l *recordList) markedRanges() (all []index.Range) {
 }
 
 // markPending marks the records that are pending for any reader of the set. It may return
-// kv.Stop once isLate is true.
-func (l *recordList) markPending(set *pendingSet, x *index.Index, now int64, isLate func() bool) error {
-	return l.each(set.candidates(x, l), func(i int, h *header, body []byte) error {
-		if isLate() {
+// kv.Stop once the survey is late.
+func (l *recordList) markPending(set *pendingSet, v *survey) error {
+	return l.each(set.candidates(v.s.topics.log, l), func(i int, h *header, body []byte) error {
+		if v.isLate() {
 			return kv.Stop
 		}
-		if !set.count(h, body, now) || l.marked(i) {
+		if !set.count(h, body, v.now) || l.marked(i) {
 			return nil
 		}
 		for i/64 >= len(l.marks) {
@@ -355,6 +355,9 @@ func (l *recordList) markPending(set *pendingSet, x *index.Index, now int64, isL
 		l.marks[i/64] |= 1 << (i % 64)
 		l.count++
 		l.bytes += h.size()
+		if v.eachMessage != nil {
+			v.eachMessage(h, body)
+		}
 		return nil
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -41,7 +42,7 @@ type reclaimer struct {
 	stop       <-chan struct{}
 
 	// the earliest times to repeat the scans of each kind
-	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune, nextForecast time.Time
+	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune, nextForecast, nextTopUser time.Time
 
 	recent    []logGrowth // see settled
 	pausedAt  int64       // the spare space when compactions were found to be paused, or 0
@@ -51,6 +52,7 @@ type reclaimer struct {
 	}
 
 	holders    atomic.Pointer[[]store.Backlog] // the largest, as of the last complete survey
+	topUser    atomic.Pointer[fair.Holder]     // see findTopUser
 	refusal    atomic.Pointer[fullError]       // a cache, which each attempt clears
 	nearlyFull atomic.Bool                     // see forecast
 	loggedFull bool
@@ -63,6 +65,7 @@ func newReclaimer(s *Store) *reclaimer {
 		returning: &returningSpace{ledger: s.ledger, segments: &s.obsolete, view: s.view.opts, opts: &s.opts},
 	}
 	r.holders.Store(new([]store.Backlog))
+	r.topUser.Store(new(fair.Holder))
 	r.compacted.live = max(r.liveInView(), int64(r.view.db.Metrics().DiskSpaceUsage())-r.kept.Load().bytes)
 	r.settled()
 	return r
@@ -116,6 +119,9 @@ func (r *reclaimer) makeRoom() (again bool, err error) {
 	}
 	if a.Step == space.AwaitProgress && a.Returning.Certain > 0 {
 		r.pollSoon()
+	}
+	if a.Step == space.Exhausted && r.ledger.Usage().Lacks(a.Demand.Bytes) {
+		r.findTopUser(a.MayBeginRefusing())
 	}
 	r.refusal.Store(nil)
 	r.ledger.EndAttempt(a)

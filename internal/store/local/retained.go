@@ -37,7 +37,7 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	// For QoS 1 and 2, a full disk makes the whole publish fail instead. A will or a delayed
 	// message is then tried again.
 	case m.QoS == 0 && !m.Will:
-		if err := s.awaitDiskSpace(3 * recordSize(m)); err != nil {
+		if err := s.awaitRoomToRetain(m); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,11 @@ func (s *Store) trim() {
 	defer check.Stop()
 	for {
 		if s.failure.get() == nil {
-			if err := s.reclaimer.run(); err != nil {
+			err := s.reclaimer.run()
+			if err == nil && s.opts.IsolateUsers {
+				err = s.startCensusIfDue()
+			}
+			if err != nil {
 				s.fail("apply retention", err) //nolint:errcheck // fail records the error
 			}
 			if s.opts.RetentionTime > 0 {
@@ -91,12 +95,12 @@ func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit
 	seg, r := segs[0], s.newScanner(segs, end)
 	defer r.release()
 	at := seg.base
+	var h header // escapes, so all records share it
 	for _, part := range ranges {
 		if part.From > at {
 			at, r.ahead = part.From, minReadAhead
 		}
 		for at < part.To {
-			var h header
 			var body []byte
 			err := r.seek(at)
 			if err == nil {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
@@ -112,6 +113,13 @@ func (d *device) untilFull(write func(i int) error) int {
 		} else if err != nil {
 			d.Fatal(err)
 		}
+	}
+}
+
+func (d *device) expectFullBecause(cause string) {
+	d.Helper()
+	if e, ok := errors.AsType[*health.Error](d.Accepting()); !ok || !strings.Contains(e.Problem.Text, cause) {
+		d.Errorf("the problem is %v, want %q", e, cause)
 	}
 }
 

@@ -29,10 +29,13 @@ type survey struct {
 	kept, segments []*recordList // in the order of their offsets
 	end            int64         // the offset after the last list
 	// each, if not nil, is called for every reader that has pending messages.
-	each         func(store.Backlog)
-	deadline     time.Time // if it is set, the records that have not been read by then are ignored
-	deleting     bool      // the pending messages are about to be deleted too
-	omitsRemoved bool      // see dropRemoved
+	each func(store.Backlog)
+	// eachMessage, if not nil, is called once for every pending message.
+	eachMessage  func(h *header, body []byte)
+	stop         <-chan struct{} // closing it has the effect of the deadline
+	deadline     time.Time       // if set, the records that are unread by then are ignored
+	deleting     bool            // the pending messages are about to be deleted too
+	omitsRemoved bool            // see dropRemoved
 
 	lowest  int64   // the lowest offset that any session or group has in flight or has yet to read
 	largest ranking // the largest backlogs
@@ -220,7 +223,7 @@ func (v *survey) scan() error {
 		return nil
 	}
 	for _, l := range slices.Concat(v.kept, v.segments) {
-		if err := l.markPending(set, v.s.topics.log, v.now, v.isLate); errors.Is(err, kv.Stop) {
+		if err := l.markPending(set, v); errors.Is(err, kv.Stop) {
 			break
 		} else if err != nil {
 			return err
@@ -246,7 +249,9 @@ func (v *survey) scan() error {
 	return nil
 }
 
-func (v *survey) isLate() bool { return !v.deadline.IsZero() && time.Now().After(v.deadline) }
+func (v *survey) isLate() bool {
+	return isClosed(v.stop) || (!v.deadline.IsZero() && time.Now().After(v.deadline))
+}
 
 // offsetIn returns the offset that v holds for queue 0, the only queue, or missing if it holds
 // none.

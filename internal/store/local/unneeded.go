@@ -160,10 +160,15 @@ type logGrowth struct {
 	offset, written int64
 }
 
+// settleTime returns how long connected clients take to record their progress.
+func (r *reclaimer) settleTime() time.Duration {
+	return 1200*time.Millisecond + r.opts.CheckpointDelay + r.opts.CommitDelay
+}
+
 // settled samples the log, and returns the latest sample since which connected clients have had
 // time to record their progress.
 func (r *reclaimer) settled() logGrowth {
-	settleTime := 1200*time.Millisecond + r.opts.CheckpointDelay + r.opts.CommitDelay
+	settleTime := r.settleTime()
 	now := logGrowth{time.Now(), r.log.Next(0), r.stats.written.Load()}
 	if n := len(r.recent); n == 0 || now.at.Sub(r.recent[n-1].at) > settleTime/8 {
 		r.recent = append(r.recent, now)

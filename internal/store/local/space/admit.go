@@ -32,9 +32,9 @@ const (
 	// maxCompactionFloor limits compactionFloor. The writes that continue are small, and any more
 	// would only make compactions fail that could have freed space.
 	maxCompactionFloor = 1 << 20
-	// viewCopies is how often the view's copy of a record is on the disk while it is compacted,
+	// ViewCopies is how often the view's copy of a record is on the disk while it is compacted,
 	// once in the input and once in the output.
-	viewCopies = 2
+	ViewCopies = 2
 	// copyRoomSegments is the spare space, in segments, that writes leave to an attempt at any
 	// cost. It may have to copy a whole segment, and the second segment is a margin.
 	copyRoomSegments = 2
@@ -83,16 +83,17 @@ type Request struct {
 	retry     <-chan struct{}
 }
 
-func (r *Request) cost() int64 {
+// Cost returns the space that the write needs.
+func (r *Request) Cost() int64 {
 	if r.Class == Ordinary {
-		return r.Bytes + viewCopies*r.View // the copy also needs room for its compaction
+		return r.Bytes + ViewCopies*r.View // the copy also needs room for its compaction
 	}
 	return r.Bytes + r.View
 }
 
 // isRoomy is a shortcut for the common case. If it is true, Admit returns Go whatever else holds.
 func (r *Request) isRoomy(spare, reserve int64) bool {
-	return spare-r.cost() >= reserve+maxCompaction+maxBallast
+	return spare-r.Cost() >= reserve+maxCompaction+maxBallast
 }
 
 // Verdict is the answer to a Request.
@@ -139,7 +140,7 @@ func initialState() State { return State{favoredFloor: unlimited, recheckAt: -un
 
 // Admit decides whether a write may proceed, and returns the new state.
 func Admit(u Usage, st State, r Request) (Verdict, State) {
-	n := r.cost()
+	n := r.Cost()
 
 	// While there is room for messages, the classes after Ordinary need no special treatment.
 	if n == 0 || min(r.Class, Ordinary).fits(u, st, n) {

@@ -20,6 +20,14 @@ const (
 // IsWorthwhile reports whether it pays to copy the pending part of x in order to free the rest.
 func (e Effort) IsWorthwhile(x Extent) bool { return x.Size-x.Pending > x.Size/int64(e) }
 
+// Reusable returns how much of the log's capacity new messages can fill again and again. It leaves
+// out the unneeded messages that would not be worth a copy of the pending ones. The result stays
+// positive until the disk is really full, because that space can still be filled once.
+func Reusable(capacity, pending int64) int64 {
+	free := max(capacity-pending, 0)
+	return max(free-pending/int64(LastResort), negligiblePart(free))
+}
+
 // Extent is a segment or a table of kept messages, with the size of its pending messages.
 type Extent struct{ Size, Pending int64 }
 

@@ -210,6 +210,9 @@ func (u Usage) MayPreallocate(n int64) bool {
 	return u.Spare()-u.Ballast >= lastBytes+deferrableMargin*n
 }
 
+// IsNearReserve reports whether n bytes are a large part of the space that is left for messages.
+func (u Usage) IsNearReserve(n int64) bool { return u.Available()-u.Reserve < deferrableMargin*n }
+
 // MinGain returns the least space that is worth an extra flush or copy on a full disk.
 func (u Usage) MinGain() int64 { return negligiblePart(min(u.Reserve, u.Spare())) }
 

@@ -1,0 +1,157 @@
+package local
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// census is a survey of the whole store that adds up, by publisher, the bytes that the reclaimer
+// may not delete. It does not change once it has been taken.
+type census struct {
+	backlog holdings // the pending messages that are not overdue, each counted once
+	total   holdings // the same, plus the retained and delayed messages
+
+	capacity int64 // see reclaimer.capacity
+	free     int64 // includes what the reclaimer may delete
+	// isCapped means that Options.RetentionBytes deletes pending messages before they fill the
+	// disk, so they count against nobody.
+	isCapped bool
+}
+
+// holdings are the bytes of each user. settled omits the newest messages, which subscribers may
+// have acknowledged without that being recorded yet.
+type holdings struct{ all, settled fair.Usage }
+
+func (h *holdings) add(user string, n int64, isSettled bool) {
+	h.all.Add(user, n)
+	if isSettled {
+		h.settled.Add(user, n)
+	}
+}
+
+// maxCapacity stands in for the size of a disk without a limit. Its multiples do not overflow.
+const maxCapacity = 1 << 56
+
+// capacity returns the size to which the log and the kept messages can grow. Only the reclaimer's
+// goroutine may call it, because the terms do not add up in the middle of a deletion.
+func (r *reclaimer) capacity() int64 {
+	returning := r.ledger.Returning().Bytes + r.returning.segments.waiting.bytes()
+	if snap := r.snapshots.current.Load(); snap != nil {
+		returning += snap.heldBytes()
+	}
+
+	u := r.ledger.Measure()
+	unwritten := u.Promised - u.Unflushed
+	return min(u.Available()-u.Reserve+unwritten+returning+r.size(), maxCapacity)
+}
+
+// takeCensus covers the log below end. Any goroutine may call it, even while segments are deleted.
+func (r *reclaimer) takeCensus(capacity, end int64) (*census, error) {
+	limit := r.opts.RetentionBytes
+	c := &census{capacity: capacity, isCapped: limit > 0 && limit <= capacity}
+	if err := cmp.Or(r.countPending(c, end), r.countInView(c)); err != nil {
+		return nil, err
+	}
+
+	pending := c.backlog.all.Total()
+	if c.isCapped {
+		pending = min(pending, limit)
+	}
+	c.free = space.Reusable(capacity, pending)
+	return c, nil
+}
+
+func (r *reclaimer) countPending(c *census, end int64) error {
+	now, segs := r.log.now(), r.log.allSegments()
+	settledAt, overdueAt := now-r.settleTime().Milliseconds(), now-r.opts.RetentionTime.Milliseconds()
+	v := &survey{end: end, omitsRemoved: true, stop: r.stop}
+
+	var overdueEnd int64 // as in dropOverdue, a message is not overdue before its whole segment is
+	for _, seg := range segs {
+		if r.opts.RetentionTime > 0 && (seg == segs[0] || seg.created < overdueAt) {
+			overdueEnd = seg.base
+		}
+	}
+	v.eachMessage = func(h *header, body []byte) {
+		if h.offset < overdueEnd && h.time < overdueAt {
+			return
+		}
+		user := fair.Nobody
+		if p, err := parseMessage(h, body); err == nil && !c.isCapped {
+			user = p.rec.Publisher.Holder()
+		}
+		c.backlog.add(user, h.size(), h.time < settledAt)
+		c.total.add(user, h.size(), h.time < settledAt)
+	}
+
+	tables, err := r.kept.lists()
+	if err != nil {
+		return err
+	}
+	for _, l := range tables {
+		if from, to := l.offsets.From, min(l.offsets.To, segs[0].base); from < to {
+			v.kept = append(v.kept, r.kept.list(index.Range{From: from, To: to}))
+		}
+	}
+	for i := 0; i < len(segs) && segs[i].base < end; i++ {
+		v.segments = append(v.segments, r.followIntoView(r.log.segmentList(segs, i, end)))
+	}
+	return r.surveyor.run(v)
+}
+
+// followIntoView makes the list of a segment continue with its kept messages if the segment is
+// deleted. A census that started over instead might never finish on a busy disk.
+func (r *reclaimer) followIntoView(l *recordList) *recordList {
+	inSegment := l.each
+	l.each = func(ranges []index.Range, visit visitor) error {
+		next := l.offsets.From
+		err := inSegment(ranges, func(i int, h *header, body []byte) error {
+			next = h.offset + 1
+			return visit(i, h, body)
+		})
+		if errors.Is(err, kv.Stop) || r.kept.Load().first <= l.offsets.From {
+			return err
+		}
+		return r.kept.each(next, l.offsets.To, func(h *header, value []byte) error {
+			return visit(int(h.offset-l.offsets.From), h, value[recordHeader:])
+		}, r.kept.skipDamaged)
+	}
+	return l
+}
+
+// countInView adds the retained and delayed messages, with the room for their compaction.
+func (r *reclaimer) countInView(c *census) error {
+	add := func(by store.Publisher, size int64) error {
+		c.total.add(by.Holder(), space.ViewCopies*size, true)
+		if isClosed(r.stop) {
+			return kv.Stop
+		}
+		return nil
+	}
+	err := kv.Each(r.view.db, []byte{keyRetained}, func(_, value []byte) error {
+		_, p, _ := parseStored(value, r.kept.salt) // a damaged message counts against nobody
+		return add(p.rec.Publisher, int64(len(value)+2*len(p.rec.Topic)))
+	})
+	if messages, _ := r.log.CountDelayed(); err != nil || messages == 0 {
+		return err
+	}
+	return view.EachDelayed(r.view.db, store.DelayedQuery{}, func(d *store.Delayed) error {
+		return add(store.NewPublisher(d.Publisher, d.User), recordHeader+store.DelayedKeyLength+d.Size())
+	})
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
