@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -53,7 +54,7 @@ const socketName = "api.sock"
 func (n *Node) openConsole(ctx context.Context) error {
 	c := &n.console
 	c.started, c.history = time.Now(), admin.NewHistory()
-	c.history.LimitEvents(n.control.Host.MaxEvents)
+	c.history.LimitEvents(cmp.Or(n.control.Host.MaxEvents, n.cfg.MemoryBudget().History))
 	if n.cfg.Console.UsersFile != "" || n.cfg.Console.Password != "" {
 		users, err := loadConsoleUsers(n.cfg)
 		if err != nil {

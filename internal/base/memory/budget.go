@@ -39,6 +39,8 @@ type Budget struct {
 	Readers int
 	// QUIC limits the QUIC connections, whose buffers and goroutines no shortage can shrink.
 	QUIC int
+	// History limits the refusals, disconnects and actions that a node remembers, each separately.
+	History int
 
 	// The embedded store.
 	Recent      int64 // the cache of the newest messages
@@ -69,6 +71,7 @@ func Divide(limit int64) Budget {
 		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16), DefaultPacket: share(64, 1, 4),
 		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256), Users: share(4, 8, 1024),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
+		History: int(heap / (64 << 10)),
 
 		Recent: share(32, 1, 16), View: share(16, 3, 12), MemoryStore: share(3, 8, 256),
 

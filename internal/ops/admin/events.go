@@ -90,11 +90,14 @@ func newEvents() *events {
 	}
 }
 
-// LimitEvents lowers the number of events that are kept of each kind, unless n is 0. It must be
-// called before the first event.
+// LimitEvents keeps at most n events of each kind, and tracks at most twice as many refused
+// clients. It must be called before the first event.
 func (h *History) LimitEvents(n int) {
-	if e := h.events; n > 0 {
-		e.disconnects.capacity, e.refusals.capacity, e.actions.capacity = n, n, n
+	for _, r := range []*eventRing{&h.events.disconnects, &h.events.refusals, &h.events.actions} {
+		r.capacity = min(r.capacity, n)
+	}
+	for i := range h.refusals.byKind {
+		h.refusals.byKind[i].limit = min(maxRefusedClients, 2*n)
 	}
 }
 

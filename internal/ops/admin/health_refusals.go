@@ -56,7 +56,10 @@ type refusals struct {
 type refusedClients struct {
 	all       map[refusedKey]*refusedClient
 	untracked int // refusals since the last purge that found the map full
+	limit     int // replaces maxRefusedClients unless it is 0
 }
+
+func (set *refusedClients) isFull() bool { return len(set.all) >= cmp.Or(set.limit, maxRefusedClients) }
 
 // refusedKey identifies a client by its ID or, if it was refused before that was known, by its
 // address.
@@ -103,7 +106,7 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 	set := &rs.byKind[kind]
 	c := set.all[key]
 	if c == nil {
-		if len(set.all) >= maxRefusedClients {
+		if set.isFull() {
 			set.untracked++
 			return
 		}
@@ -215,7 +218,7 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		}
 	}
 	text := fmt.Sprintf("%d %s attempts by %s were refused: %s", count, kind.noun, top.describeAs(clients), top.reason)
-	if len(set.all) >= maxRefusedClients {
+	if set.isFull() {
 		text = "at least " + text
 	}
 	if top.subject != "" {

@@ -192,3 +192,14 @@ func TestEventAlertEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitEventsBoundsRefusals(t *testing.T) {
+	h := NewHistory()
+	h.LimitEvents(10)
+	for i := range 100 {
+		h.OnReport(&session.Report{What: session.ReportRefused, Client: fmt.Sprint(i), Error: &mqtt.Error{Reason: "full"}})
+	}
+	if events, clients := h.events.refusals.length, len(h.refusals.byKind[refusedConnect].all); events > 10 || clients != 20 {
+		t.Errorf("kept %d events and %d clients", events, clients)
+	}
+}
