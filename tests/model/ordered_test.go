@@ -100,6 +100,10 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 	if d.qos == 2 && d.dup && g.site.migrations.overlaps(pending) {
 		return false
 	}
+	// After a purge, the group no longer waits for a QoS 2 delivery that has started.
+	if d.qos == 2 && d.dup && d.session.device.mayPurge(pending) {
+		return false
+	}
 	return d.qos > 0 && !d.message.recurs && !g.site.relapses.overlaps(pending) &&
 		exists.afterGap(pending.from, 0) > pending.to &&
 		!g.members[0].rewinds().mayRepeat(d.message, g.site) &&
