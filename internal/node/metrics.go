@@ -76,7 +76,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		s.Events = n.events.Stats()
 	}
 	if n.embedded != nil {
-		s.Store = new(n.embedded.Stats())
+		s.Store, s.Holders.Disk = new(n.embedded.Stats()), n.embedded.DiskHolder()
 	}
 	if r := n.rocketmq; r != nil {
 		s.OfflineSessions = r.SessionLog().Tally().Offline() // other nodes have clients too

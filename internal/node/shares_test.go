@@ -292,3 +292,31 @@ func TestMemoryShare(t *testing.T) {
 		n.Connect("meter", asDevice("meter")).Subscribe("fleet/meter", 1)
 	})
 }
+
+// MQTT 3 can refuse a publish only by closing the connection. The client must still get to read the
+// backlog that has used up its share.
+func TestDiskShareLetsMQTT3Read(t *testing.T) {
+	testutil.Simulate(t, "standalone", func(t *testing.T) {
+		n, pump := simulate(t, fleetSettings(t, "persistence=false", "maxMemoryStoreBytes=32MB")...), asDevice("pump")
+		c := n.Connect("old", pump, mqtttest.V311, mqtttest.Persistent)
+		c.Subscribe("fleet/#", 1)
+		c.Disconnect()
+		const size = 400_000
+		stored := 0
+		for i := range 8 {
+			stored += grabMessages("fleet/", false, size)(n, "pump", fmt.Sprint(i), 10)
+			time.Sleep(3 * time.Second)
+		}
+		n.expectHolder(health.PublishesRefused, "pump")
+		n.Connect("meter", asDevice("meter")).Publish("meter", strings.Repeat("x", size), 1)
+
+		c = n.Connect("old", pump, mqtttest.V311, mqtttest.Persistent)
+		c.MustSend(c.Message("other", strings.Repeat("x", 2*size), 1))
+		time.Sleep(10 * time.Second)
+		for range stored {
+			c.Receive()
+		}
+		time.Sleep(5 * time.Second)
+		n.Connect("pump", pump).Publish("other", strings.Repeat("x", 2*size), 1)
+	})
+}

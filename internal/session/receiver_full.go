@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -28,19 +29,20 @@ func (in *receiver) delayRefusalLocked(err error) bool {
 	// The first interval always passes, because a group may not have sent its backlog yet.
 	if !in.ignoresPublishes && in.isLive() {
 		in.ignoresPublishes = true
-		in.refuseWithin(maxRefusalDelay)
+		in.refuseWithin(maxRefusalDelay, errors.Is(err, fair.ErrShare))
 	}
 	return in.ignoresPublishes
 }
 
 // refuseWithin closes the connection once the client has read its backlog, or the store has room.
-func (in *receiver) refuseWithin(left time.Duration) {
+// isShare means that the store has room for other users anyway.
+func (in *receiver) refuseWithin(left time.Duration, isShare bool) {
 	time.AfterFunc(refusalInterval, func() {
-		full := in.isLive() && errors.Is(in.env.opts.Store.Accepting(), store.ErrFull)
+		full := in.isLive() && (isShare || errors.Is(in.env.opts.Store.Accepting(), store.ErrFull))
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		if full && left > refusalInterval && in.owner.hasBacklogLocked() {
-			in.refuseWithin(left - refusalInterval)
+			in.refuseWithin(left-refusalInterval, isShare)
 		} else {
 			in.endLocked(mqtt.QuotaExceeded, "")
 		}

@@ -36,6 +36,8 @@ func (h *holdings) add(user string, n int64, isSettled bool) {
 	}
 }
 
+const diskResource = "the space of pending, retained and delayed messages"
+
 // maxCapacity stands in for the size of a disk without a limit. Its multiples do not overflow.
 const maxCapacity = 1 << 56
 

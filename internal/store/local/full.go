@@ -91,7 +91,7 @@ func (r *reclaimer) findTopUser(isNew bool) {
 	var top fair.Holder
 	c, err := r.takeCensus(r.capacity(), r.log.Next(0)) // the reclaimer's other scans report errors
 	if err == nil && !r.ledger.Sizes().IsNegligible(c.total.all.Total()) {
-		top = c.total.all.Largest("the space of pending, retained and delayed messages")
+		top = c.total.all.Largest(diskResource)
 	}
 	r.topUser.Store(&top)
 	r.nextTopUser = after(began, 50)

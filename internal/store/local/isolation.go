@@ -137,7 +137,7 @@ func (s *Store) resolveShareLocked(c *charge, r *space.Request) error {
 	d, now := &s.shares, time.Now()
 	c.since = cmp.Or(c.since, now)
 	if err := d.confirmRefusal(c, r.Cost(), now); err != nil {
-		return fmt.Errorf("%w: %w", store.ErrFull, err)
+		return d.census.total.all.Largest(diskResource).Attach(fmt.Errorf("%w: %w", store.ErrFull, err))
 	}
 
 	var timeout <-chan time.Time
