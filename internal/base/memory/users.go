@@ -59,12 +59,15 @@ func (p *Pressure) HoldsLittle(user string) bool {
 	return p == nil || p.users.usage.Held(user) <= p.users.little()
 }
 
-// LargestUser returns the user that holds most memory, unless that is negligible.
+// LargestUser returns the user that holds most memory, unless it has too little to explain a
+// shortage.
 func (p *Pressure) LargestUser() fair.Holder {
-	if p != nil {
-		if h := p.users.usage.Largest("the memory of connections and subscriptions"); !p.HoldsLittle(h.User) {
-			return h
-		}
+	if p == nil {
+		return fair.Holder{}
 	}
-	return fair.Holder{}
+	h := p.users.usage.Largest("the memory of connections and subscriptions")
+	if p.users.usage.Held(h.User) < p.users.ceiling.Load()/50 {
+		return fair.Holder{}
+	}
+	return h
 }
