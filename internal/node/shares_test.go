@@ -173,6 +173,20 @@ func TestFullLimitNamesItsHolder(t *testing.T) {
 	}
 }
 
+func TestImportIgnoresShares(t *testing.T) {
+	for _, l := range storedLimits()[:3] {
+		testutil.Simulate(t, l.setting, func(t *testing.T) {
+			source, target := simulate(t, fleetSettings(t)...), simulate(t, fleetSettings(t, l.setting)...)
+			l.expect(source, "pump", "a", 19, 19)
+			if leftOut := source.copyTo(target); leftOut != nil {
+				t.Errorf("left out %+v", leftOut)
+			}
+			l.expect(target, "pump", "b", 1, 0)
+			l.expect(target, "meter", "a", 1, 1)
+		})
+	}
+}
+
 func TestConnectionShareAllowsTakeovers(t *testing.T) {
 	for _, settings := range []string{"maxConn=20", "mqttPort=off listener.field.port=1883 listener.field.maxConn=20"} {
 		testutil.Simulate(t, settings, func(t *testing.T) {

@@ -294,7 +294,11 @@ func (im *importer) retain(ctx context.Context, r *exportfile.Retained, m *store
 	if len(existing) > 0 || err != nil {
 		return "the topic already has a retained message", err
 	}
-	if err := im.Store.RoomToRetain(m); err != nil {
+
+	// The message was accepted long ago, so its user's share must not refuse it now.
+	byOperator := *m
+	byOperator.Publisher = store.Publisher{}
+	if err := im.Store.RoomToRetain(&byOperator); err != nil {
 		return "", err
 	}
 	_, err = store.Await(func(done store.Completion) { im.Store.SetRetained(m, done, 0) })
