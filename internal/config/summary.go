@@ -48,6 +48,9 @@ func (l *loader) summary() (access, limits []string) {
 		fmt.Sprintf("Messages per second per client: %s. Bytes per second per client: %s. Packet size: %d bytes.",
 			formatLimit(int64(c.Quotas.PublishRate)), bytes, c.Connections.MaxPacket),
 		fmt.Sprintf("Topic filters per client: %d. Persistent sessions: %d.", c.Sessions.MaxSubscriptions, c.Sessions.MaxPersistent))
+	if c.Quotas.IsolateUsers {
+		limits = append(limits, "One user gets at most 80% of each limit that all clients share (isolateUsers).")
+	}
 	return access, limits
 }
 
