@@ -61,9 +61,6 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	s.OfflineSessions = max(s.StoredSessions-int64(s.Clients.Persistent), 0)
 	s.DelayedMessages, s.DelayedBytes = n.store.CountDelayed()
-	s.Holders = metrics.Holders{
-		Connections: n.server.LargestUser(), Memory: n.pressure.LargestUser(), Retained: n.sessions.LargestRetainer(),
-	}
 	s.Certificates = n.certificates.expiries()
 	s.SurvivesPowerLoss, _ = n.describeDurability()
 	if n.control.LogDropped != nil {
@@ -76,7 +73,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		s.Events = n.events.Stats()
 	}
 	if n.embedded != nil {
-		s.Store, s.Holders.Disk = new(n.embedded.Stats()), n.embedded.DiskHolder()
+		s.Store = new(n.embedded.Stats())
 	}
 	if r := n.rocketmq; r != nil {
 		s.OfflineSessions = r.SessionLog().Tally().Offline() // other nodes have clients too
@@ -90,5 +87,16 @@ func (n *Node) snapshot() *metrics.Snapshot {
 			s.RocketMQ.Nodes = c.Stats()
 		}
 	}
-	return s.Snapshot()
+
+	snapshot := s.Snapshot()
+	snapshot.Holders = n.largestHolders()
+	return snapshot
+}
+
+func (n *Node) largestHolders() metrics.Holders {
+	h := metrics.Holders{Connections: n.server.LargestUser(), Memory: n.pressure.LargestUser(), Retained: n.sessions.LargestRetainer()}
+	if n.embedded != nil {
+		h.Disk = n.embedded.DiskHolder()
+	}
+	return h
 }

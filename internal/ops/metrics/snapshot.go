@@ -36,7 +36,6 @@ type Sources struct {
 	RocketMQ    *RocketMQ     // nil with store=embedded
 
 	Certificates []Certificate
-	Holders      Holders
 
 	StoredSessions, OfflineSessions int64
 	DelayedMessages, DelayedBytes   int64
@@ -71,7 +70,7 @@ type RocketMQ struct {
 type Snapshot struct {
 	Store      *local.Stats // nil on RocketMQ
 	OnRocketMQ bool
-	Holders    Holders
+	Holders    Holders // set by the node
 
 	Consumers   int64 // the connected sessions of bridges, webhooks and the embedding program
 	ConsumerLag int64 // the largest lag of a bridge or webhook
@@ -94,7 +93,7 @@ func (s Sources) Snapshot() *Snapshot {
 		r.Nodes.Exchange = orZero(r.Nodes.Exchange)
 		s.RocketMQ = &r
 	}
-	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, Holders: s.Holders, series: map[string][]series{}}
+	snapshot := &Snapshot{Store: s.Store, OnRocketMQ: s.RocketMQ != nil, series: map[string][]series{}}
 	snapshot.Consumers = int64(s.Clients.Consumers)
 	for i := range s.Bridges {
 		snapshot.ConsumerLag = max(snapshot.ConsumerLag, s.Bridges[i].Lag)
