@@ -50,6 +50,7 @@ type diskShares struct {
 	// successor of a guess.
 	expires time.Time
 	grown   int64 // the cost of all writes since the census began
+	shrunk  int64 // how much capacity the disk has lost since then
 	safe    int64 // the room that every user had then
 
 	isWanted, isRunning bool // the next census
@@ -104,7 +105,7 @@ func (d *diskShares) tolerance() int64 { return d.census.free / shareTolerance }
 // isWithinShareLocked reports whether a write is certain to leave its user within its share. It
 // asks for the next census when 3/4 of the user's room is gone, so that the user need not wait.
 func (s *Store) isWithinShareLocked(c *charge, r *space.Request) bool {
-	d, n := &s.shares, r.Cost()
+	d, n := &s.shares, r.Cost()+s.shares.shrunk
 	soon := d.grown + d.grown/3 + n
 	if soon <= d.safe || (d.census.isCapped && r.View == 0) {
 		return true
@@ -241,6 +242,7 @@ func (s *Store) startCensusIfDue() error {
 	d, capacity := &s.shares, s.reclaimer.capacity()
 	s.mu.Lock()
 	end, grown, tolerance := s.tail.Load(), d.grown, d.tolerance()
+	d.shrunk = max(d.census.capacity-capacity, 0)
 	drift := max(capacity-d.census.capacity, d.census.capacity-capacity) // as by other programs
 	hasDrifted := drift > tolerance && !s.ledger.Sizes().IsNegligible(drift)
 	isDue := !d.isRunning && (d.isWanted || hasDrifted)
@@ -289,7 +291,7 @@ func (s *Store) renewCensus(capacity, end, grown int64) (pause time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer d.onCensus.wakeWaiters()
-	d.isWanted, d.isGuess = false, err != nil
+	d.isWanted, d.isGuess, d.shrunk = false, err != nil, 0
 	if err != nil { // nobody is refused or kept waiting on a guess
 		d.census, d.safe, d.expires = &census{capacity: capacity}, 0, began
 		return life
