@@ -73,7 +73,8 @@ type importer struct {
 
 	mu       sync.Mutex
 	report   Report
-	admitted int64 // sessions that count toward MaxSessions but may not be in the store yet
+	admitted int64     // sessions that count toward MaxSessions but may not be in the store yet
+	created  sync.Cond // signaled when admitted falls
 }
 
 // ImportFrom copies an export to a temporary file, and imports it if it is valid.
@@ -132,6 +133,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		}
 	}
 	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
+	im.created.L = &im.mu
 	im.clock = t.importClock(r.Header.Created)
 	im.rolledBack = !r.Header.Stopped || o.Again
 	if im.NoJournal {

@@ -79,6 +79,7 @@ func (im *importer) importSession(b *backlog) error {
 	}
 	err := w.create()
 	im.count(func(*Report) { im.admitted-- })
+	im.created.Broadcast()
 	if err == nil {
 		err = w.fill()
 	}
@@ -117,8 +118,11 @@ func (im *importer) importPostponed(parent context.Context) error {
 func (im *importer) admit() bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	if im.Store.CountSessions()+im.admitted >= im.MaxSessions {
-		return false
+	for im.Store.CountSessions()+im.admitted >= im.MaxSessions {
+		if im.admitted == 0 {
+			return false
+		}
+		im.created.Wait() // the store may count some of the admitted sessions already
 	}
 	im.admitted++
 	return true
