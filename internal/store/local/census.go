@@ -49,9 +49,15 @@ func (r *reclaimer) capacity() int64 {
 		returning += snap.heldBytes()
 	}
 
-	u := r.ledger.Measure()
+	// A write between the two readings is missing from both, so try for a quiet moment. In the
+	// other order, it would count twice, and let a user pass its share.
+	const attempts = 3
+	size, u := r.size(), r.ledger.MeasureLow()
+	for i := 1; i < attempts && r.size() != size; i++ {
+		size, u = r.size(), r.ledger.MeasureLow()
+	}
 	unwritten := u.Promised - u.Unflushed
-	return min(u.Available()-u.Reserve+unwritten+returning+r.size(), maxCapacity)
+	return min(u.Available()-u.Reserve+unwritten+returning+size, maxCapacity)
 }
 
 // takeCensus covers the log below end. Any goroutine may call it, even while segments are deleted.

@@ -171,6 +171,18 @@ func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	return kv.SyncDir(b.fs, b.dir)
 }
 
+// MeasureLow is like Measure, but does not count a piece of ballast twice while it is being
+// written. It is for a caller that keeps the result.
+func (l *Ledger) MeasureLow() Usage {
+	l.Measure()
+	isChanging := len(l.ballast.busy) > 0
+	u := l.Usage() // a piece that was completed meanwhile has renewed the measurement
+	if isChanging {
+		u.Free -= ballastPiece
+	}
+	return u
+}
+
 // Maintain writes the ballast and watches a quota until stop is closed. It needs a goroutine of its
 // own, so that neither startup nor the reclaimer waits for those writes.
 func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
