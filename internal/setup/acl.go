@@ -1,0 +1,20 @@
+package setup
+
+// aclTemplate takes the name of the first user.
+const aclTemplate = `# Written by rocketmqtt init. Whatever no line allows is denied (docs/guides/permissions.md).
+
+# Every user has its own branch. %%u stands for the user name.
+pattern readwrite devices/%%u/#
+
+# A member of a shared subscription group takes messages away from the others, so joining needs
+# permission. To admit a worker, add lines like these at the end of this file:
+#   user worker
+#   topic consume $share/workers/devices/#
+pattern deny $share/#
+
+# This user may use all topics, read the broker's statistics, and join any group.
+user %s
+topic readwrite #
+topic read $SYS/#
+topic read $share/#
+`
