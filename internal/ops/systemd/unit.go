@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -15,6 +16,25 @@ type Unit struct {
 	Environment      map[string]string // omits the environment files that cannot be read
 	User, Group      string            // empty for root and for the user's own group
 	WorkingDirectory string
+	Home             string // of User, or empty if that is unknown
+
+	// unresolved maps the text by which an uncertain path is recognized to the part of the unit
+	// that makes it uncertain.
+	unresolved map[string]string
+}
+
+// anyPath is the key in Unit.unresolved that every path contains.
+const anyPath = ""
+
+// UnresolvedPart returns the specifier, variable or setting that may give path another meaning for
+// the service than for this process, or "" if there is none.
+func (u *Unit) UnresolvedPart(path string) string {
+	for _, text := range slices.Sorted(maps.Keys(u.unresolved)) {
+		if strings.Contains(path+"/", text) {
+			return u.unresolved[text]
+		}
+	}
+	return ""
 }
 
 // UnitDirs returns the directories that systemd searches for units, highest precedence first.
@@ -33,7 +53,7 @@ func UnitDirs(override string) []string {
 // ReadUnit reads a unit and its drop-in files, so it works while systemd is not running. It returns
 // nil if the unit is missing or masked.
 func ReadUnit(name string, dirs []string) *Unit {
-	var s serviceSection
+	s := newServiceSection(name)
 	for _, path := range unitFiles(name, dirs) {
 		text, _ := os.ReadFile(path) //nolint:gosec // systemd ignores an unreadable drop-in file too
 		s.parse(string(text))
@@ -42,20 +62,33 @@ func ReadUnit(name string, dirs []string) *Unit {
 		return nil
 	}
 
-	u := &Unit{Environment: map[string]string{}, User: s.user, Group: s.group, WorkingDirectory: cmp.Or(s.dir, "/")}
+	u := &Unit{
+		Environment: map[string]string{}, User: s.user, Group: s.group,
+		WorkingDirectory: cmp.Or(s.dir, "/"), unresolved: s.unresolved,
+	}
 	for _, assignment := range s.environment {
 		if key, value, ok := strings.Cut(assignment, "="); ok {
 			u.Environment[key] = value
 		}
 	}
 	for _, pattern := range s.environmentFiles {
+		if part := u.UnresolvedPart(pattern); part != "" { // the file might set dataDir
+			u.unresolved[anyPath] = part
+		}
 		paths, _ := filepath.Glob(pattern) // an invalid pattern matches nothing
 		for _, path := range paths {
 			text, _ := os.ReadFile(path) //nolint:gosec // secrets are often readable only by root
 			maps.Copy(u.Environment, parseEnvironmentFile(string(text)))
 		}
 	}
-	u.Command = expandVariables(s.command, u.Environment)
+	maps.DeleteFunc(u.Environment, func(key, value string) bool {
+		return slices.Contains(s.unset, key) || slices.Contains(s.unset, key+"="+value)
+	})
+
+	s.addAccount(u)
+	s.markMounts()
+	maps.Copy(s.variables, u.Environment)
+	u.Home, u.Command = s.variables["HOME"], s.expandCommand()
 	return u
 }
 
@@ -88,12 +121,19 @@ func unitFiles(name string, dirs []string) (paths []string) {
 
 // serviceSection collects the settings under [Service].
 type serviceSection struct {
-	command, environment, environmentFiles []string
-	user, group, dir                       string
+	name                                                 string // of the unit
+	command, environment, environmentFiles, unset, binds []string
+	user, group, dir, root                               string
+
+	variables  map[string]string // for the command
+	unresolved map[string]string // see Unit
+}
+
+func newServiceSection(name string) *serviceSection {
+	return &serviceSection{name: name, variables: map[string]string{}, unresolved: map[string]string{}}
 }
 
 func (s *serviceSection) parse(text string) {
-	specifiers := strings.NewReplacer("%%", "%", "%S", "/var/lib", "%E", "/etc", "%t", "/run")
 	section, continued := "", ""
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -109,7 +149,7 @@ func (s *serviceSection) parse(text string) {
 			section = line
 		}
 		if key, value, ok := strings.Cut(line, "="); ok && section == "[Service]" {
-			s.set(strings.TrimSpace(key), specifiers.Replace(strings.TrimSpace(value)))
+			s.set(strings.TrimSpace(key), s.expandSpecifiers(strings.TrimSpace(value)))
 		}
 	}
 }
@@ -138,6 +178,16 @@ func (s *serviceSection) set(key, value string) {
 		s.group = value
 	case "WorkingDirectory":
 		s.dir = path
+	case "UnsetEnvironment":
+		add(&s.unset, splitWords(value)...)
+	case "BindPaths":
+		add(&s.binds, splitWords(value)...)
+	case "RootDirectory", "RootImage":
+		s.root = value
+	case "StateDirectory":
+		s.setDirectory("STATE_DIRECTORY", "/var/lib/", value)
+	case "ConfigurationDirectory":
+		s.setDirectory("CONFIGURATION_DIRECTORY", "/etc/", value)
 	}
 }
 
@@ -150,8 +200,9 @@ func splitWords(text string) (words []string) {
 		c := text[i]
 		switch {
 		case c == '\\' && i+1 < len(text):
-			i++
-			word.WriteByte(text[i])
+			unescaped, rest := cutEscape(text[i:])
+			word.WriteString(unescaped)
+			i = len(text) - len(rest) - 1
 		case quote != 0 && c == quote:
 			quote = 0
 		case quote == 0 && (c == '"' || c == '\''):
@@ -174,19 +225,16 @@ func splitWords(text string) (words []string) {
 	return words
 }
 
-// expandVariables replaces ${NAME} within a word, and a word $NAME by any number of words.
-func expandVariables(words []string, variables map[string]string) (expanded []string) {
-	var pairs []string
-	for name, value := range variables {
-		pairs = append(pairs, "${"+name+"}", value)
+// cutEscape decodes the escape sequence at the start of text, which has at least two bytes.
+func cutEscape(text string) (unescaped, rest string) {
+	r, isUnicode, rest, err := strconv.UnquoteChar(text, 0)
+	switch {
+	case text[1] == 's':
+		return " ", text[2:]
+	case err != nil:
+		return text[1:2], text[2:]
+	case isUnicode:
+		return string(r), rest
 	}
-	braced := strings.NewReplacer(pairs...)
-	for _, word := range words {
-		if name, ok := strings.CutPrefix(word, "$"); ok && !strings.HasPrefix(name, "{") {
-			expanded = append(expanded, splitWords(variables[name])...)
-		} else {
-			expanded = append(expanded, braced.Replace(word))
-		}
-	}
-	return expanded
+	return string([]byte{byte(r)}), rest //nolint:gosec // the sequence stands for one byte
 }

@@ -33,7 +33,7 @@ func TestReadUnit(t *testing.T) {
 	write(etc+"/secrets.env", "X=100%\n")
 	want := &Unit{
 		Command: []string{"/bin/a", "--conf", "/my conf", "-v", "-q", "--set", "x=100%"}, User: "a", Group: "early",
-		Environment: map[string]string{"X": "100%", "MORE": "-v -q"}, WorkingDirectory: "/var/lib/a",
+		Environment: map[string]string{"X": "100%", "MORE": "-v -q"}, WorkingDirectory: "/var/lib/a", unresolved: map[string]string{},
 	}
 	if got := read(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -42,6 +42,29 @@ func TestReadUnit(t *testing.T) {
 	write(etc+"/a.service", "")
 	if u := read(); u != nil {
 		t.Errorf("a masked unit yields %+v", u)
+	}
+}
+
+func TestPathsOfUnit(t *testing.T) {
+	dir := t.TempDir()
+	for _, tt := range []struct{ argument, settings, want, unresolved string }{
+		{"%S/%N/%n", "", "/var/lib/a/a.service", ""},
+		{"/srv/100%%m/$$x", "", "/srv/100%m/$x", ""},
+		{`/srv/my\sold\x2ddata`, "", "/srv/my old-data", ""},
+		{"${STATE_DIRECTORY}/data", "StateDirectory=old\nStateDirectory=\nStateDirectory=%p", "/var/lib/a/data", ""},
+		{"/srv/a", "Environment=NAME=%H\nBindPaths=/srv /mnt:/srv/ab", "/srv/a", ""},
+		{"${DIR}", "Environment=DIR=/srv/%m", "/srv/%m", "%m"},
+		{"${DIR}/data", "Environment=DIR=/srv\nUnsetEnvironment=DIR", "${DIR}/data", "${DIR}"},
+		{"$DIR", "", "$DIR", "$DIR"},
+		{"/srv/a", "EnvironmentFile=/etc/%H.env", "/srv/a", "%H"},
+		{"/srv/a", "BindPaths=/mnt:/srv", "/srv/a", "BindPaths=/mnt:/srv"},
+		{"/srv/a", "RootDirectory=/jail", "/srv/a", "the root directory /jail"},
+	} {
+		testutil.Must(t, os.WriteFile(dir+"/a.service", []byte("[Service]\nExecStart=/bin/a "+tt.argument+"\n"+tt.settings), 0o600))
+		u := ReadUnit("a.service", []string{dir})
+		if got := u.Command[1]; got != tt.want || u.UnresolvedPart(got) != tt.unresolved {
+			t.Errorf("%+v: got %s, which depends on %q", tt, got, u.UnresolvedPart(got))
+		}
 	}
 }
 
@@ -70,10 +93,12 @@ func FuzzUnit(f *testing.F) {
 	f.Add(environmentSample)
 	f.Add("[Service]\nExecStart=/bin/a \"b c\" $D ${E} \\\n f\nEnvironment=D=1 'E=2'\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		var s serviceSection
+		s := newServiceSection("a.service")
 		s.parse(text)
 		variables := parseEnvironmentFile(text)
-		expandVariables(s.command, variables)
+		maps.Copy(s.variables, variables)
+		s.expandCommand()
+		s.markMounts()
 		for name, value := range variables {
 			if len(name)+len(value) >= len(text) {
 				t.Errorf("%q=%q is longer than its source", name, value)
