@@ -39,6 +39,7 @@ type Key struct {
 	MustAgree      bool                // the nodes of a cluster need the same value
 
 	field   string // last part of the name if the key belongs to a section
+	isPath  bool
 	set     func(*Config, string) error
 	get     func(*Config) string
 	suspect func(*Config) string // see kind.suspect; may be nil
@@ -127,7 +128,7 @@ func alias(names ...string) option { return func(k *Key) { k.Aliases = names } }
 // pointer to the Config field that stores the result.
 func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc string, opts ...option) Key {
 	k := Key{
-		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, FreeText: t.freeText,
+		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, FreeText: t.freeText, isPath: t.isPath,
 		set: func(c *Config, s string) error {
 			v, err := t.parse(s)
 			var entry *entryError

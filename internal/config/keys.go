@@ -211,11 +211,12 @@ func quotaKeys() []Key {
 
 func storeKeys() []Key {
 	return []Key{
-		key(ServiceConf, "store", "", oneOf(StoreEmbedded, StoreRocketMQ), func(c *Config) *string { return &c.Store.Type },
-			"Where messages are stored. Default: rocketmq if NAMESRV_ADDR is set, otherwise embedded."),
+		key(ServiceConf, "store", storeAuto, oneOf(storeAuto, StoreEmbedded, StoreRocketMQ),
+			func(c *Config) *string { return &c.Store.Type },
+			"Where messages are stored. auto means rocketmq if NAMESRV_ADDR is set, and otherwise embedded."),
 		key(ServiceConf, "dataDir", "data", files(), func(c *Config) *string { return &c.Store.DataDir },
 			"Data directory, which is created if it is missing. --data-dir also sets it. "+
-				"A relative path is resolved against the working directory. "+
+				"A relative path is resolved against the working directory, so write ${confDir}/data for one in the conf directory. "+
 				"In standalone mode, the directory holds the embedded store. "+
 				"On RocketMQ, it holds this node's copy of the sessions of all nodes, which is rebuilt if it is lost. "+
 				"Each node needs its own directory."),

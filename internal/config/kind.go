@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +21,7 @@ type kind[T any] struct {
 	parse    func(string) (T, error)
 	format   func(T) string
 	freeText bool // every value is accepted
+	isPath   bool // see Options.expandPath
 	// suspect, if set, says why a valid value is probably a mistake, or returns "". The text is
 	// printed after the key's name. For free text, it replaces likelyMistake.
 	suspect func(T) string
@@ -82,20 +82,6 @@ func texts() kind[string] {
 		parse:  func(s string) (string, error) { return s, nil },
 		format: func(s string) string { return s },
 	}
-}
-
-// files accepts a file path. The loader later resolves relative paths against the conf directory.
-func files() kind[string] {
-	k := texts()
-	k.allowed = "a file path"
-	return k
-}
-
-func resolve(dir, path string) string {
-	if path == "" || filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
 }
 
 func oneOf(values ...string) kind[string] {

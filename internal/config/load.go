@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ type Options struct {
 	Set     []string // "key=value"
 	Environ []string // "NAME=value", as returned by os.Environ
 	WorkDir string   // the base of a relative dataDir; if empty, dataDir stays relative
+	Home    string   // what ~ means in a path; if empty, ~ is an ordinary name
 
 	// Functions names what a program that embeds the broker decides by itself.
 	Functions Functions
@@ -86,7 +88,7 @@ func DataDir(o Options) (dir string, ok bool) {
 	if len(l.errs) > 0 {
 		return "", false
 	}
-	l.applyLayers(layers, o.WorkDir)
+	l.applyLayers(layers, &o)
 	return l.config.Store.DataDir, true
 }
 
@@ -101,16 +103,16 @@ func newLoader(o Options) *loader {
 }
 
 // applyLayers gives each key its value.
-func (l *loader) applyLayers(layers [][]setting, workDir string) {
+func (l *loader) applyLayers(layers [][]setting, o *Options) {
 	l.declareSections(layers)
 	l.index = index(l.keys)
 	l.applyDefaults()
 	for _, layer := range layers {
 		l.applyLayer(layer)
 	}
-	l.apply()
-	if workDir != "" {
-		l.config.Store.DataDir = resolve(workDir, l.config.Store.DataDir)
+	l.apply(o)
+	if o.WorkDir != "" {
+		l.config.Store.DataDir = resolve(o.WorkDir, l.config.Store.DataDir)
 	}
 }
 
@@ -118,7 +120,7 @@ func (l *loader) applyLayers(layers [][]setting, workDir string) {
 // off.
 func load(o Options, noQUIC error) *loader {
 	l := newLoader(o)
-	l.applyLayers(l.layers(o), o.WorkDir)
+	l.applyLayers(l.layers(o), &o)
 	if noQUIC != nil {
 		l.turnOffQUIC(noQUIC)
 	}
@@ -274,7 +276,7 @@ func (l *loader) showKey(text string) string {
 }
 
 // apply parses the collected settings into the Config.
-func (l *loader) apply() {
+func (l *loader) apply(o *Options) {
 	for i := range l.keys {
 		k := &l.keys[i]
 		s, ok := l.settings[k.Name]
@@ -302,7 +304,12 @@ func (l *loader) apply() {
 		} else if why := likelyMistake(value); why != "" && k.suspect == nil {
 			l.warn("%s: %s %s", s.from, k.Name, why)
 		}
-		if err := k.set(l.config, value); err != nil {
+
+		var err error
+		if k.isPath {
+			value, err = o.expandPath(k.Name, value)
+		}
+		if err := cmp.Or(err, k.set(l.config, value)); err != nil {
 			l.fail("%s: %s=%s: %w", s.from, k.Name, quoteValue(k, value), err)
 		} else if k.suspect != nil {
 			if why := k.suspect(l.config); why != "" {

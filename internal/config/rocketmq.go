@@ -6,13 +6,16 @@ import (
 	"strings"
 )
 
+// storeAuto is the value of the key store that chooseStore replaces.
+const storeAuto = "auto"
+
 func (l *loader) chooseStore() {
 	c := l.config
 	switch {
-	case c.Store.Type == "" && len(c.RocketMQ.NameServers) > 0:
+	case c.Store.Type == storeAuto && len(c.RocketMQ.NameServers) > 0:
 		c.Store.Type = StoreRocketMQ
 		l.reasons["store"] = "default: NAMESRV_ADDR is set"
-	case c.Store.Type == "":
+	case c.Store.Type == storeAuto:
 		c.Store.Type = StoreEmbedded
 		l.reasons["store"] = "default: NAMESRV_ADDR is not set"
 	}

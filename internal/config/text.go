@@ -9,7 +9,8 @@ import (
 var (
 	// windowsPath matches a line that sets a file key to an unescaped Windows path. The Java
 	// properties format would require the path's backslashes to be doubled.
-	windowsPath = regexp.MustCompile(`(?im)^([ \t\f]*[\w.-]+File[ \t]*[=: \t][ \t]*)((?:[a-z]:|\\)\\[^\\\r\n][^\r\n]*)`)
+	windowsPath = regexp.MustCompile(
+		`(?im)^([ \t\f]*[\w.-]+(?:File|Users|caDir|caPath)[ \t]*[=: \t][ \t]*)((?:[a-z]:|\\)\\[^\\\r\n][^\r\n]*)`)
 	// droppedBackslash matches a backslash followed by a letter, unless the two form an escape
 	// sequence. The Java properties format silently drops such a backslash.
 	droppedBackslash = regexp.MustCompile(`^(?:[^\\]|\\[^a-zA-Z]|\\[tnrfu])*\\([a-eg-mo-qsv-zA-Z])`)

@@ -1,0 +1,91 @@
+package config
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// ConfDirVariable stands for the conf directory at the start of a path. It lets dataDir move with
+// the configuration, whereas a relative dataDir depends on the working directory.
+const ConfDirVariable = "${confDir}"
+
+// shellSyntax matches the parts of a path that a shell would replace.
+var shellSyntax = regexp.MustCompile(`^~[\w.-]*|\$\{?[A-Za-z_]\w*\}?|%[A-Za-z_]\w+%`)
+
+// files accepts a file path. The loader later resolves relative paths against the conf directory.
+func files() kind[string] {
+	k := texts()
+	k.allowed, k.isPath = "a file path", true
+	k.suspect = func(path string) string {
+		if part := shellSyntax.FindString(path); part != "" {
+			return "contains " + part + ", which is taken literally: write the full path, and move any files there"
+		}
+		return likelyMistake(path)
+	}
+	return k
+}
+
+func resolve(dir, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// expandPath returns the path that the value of a key means.
+func (o *Options) expandPath(key, value string) (string, error) {
+	if rest, ok := cutFirstElement(unquoted(value), ConfDirVariable); ok {
+		if o.ConfDir == "" {
+			return value, errors.New(ConfDirVariable + " requires --conf with a directory")
+		}
+		// Links are resolved, so that ".." means the same under every name of the directory.
+		dir, err := realPath(o.ConfDir)
+		return filepath.Join(dir, rest), err
+	}
+
+	base := o.ConfDir
+	if key == "dataDir" {
+		base = o.WorkDir
+	}
+	return ExpandHome(value, base, o.Home), nil
+}
+
+func realPath(path string) (string, error) {
+	if !filepath.IsAbs(path) {
+		workDir, err := os.Getwd()
+		if err != nil {
+			return "", err
+		}
+		// filepath.Abs would apply a leading ".." to $PWD, which can be a link.
+		path = workDir + string(filepath.Separator) + path
+	}
+	return filepath.EvalSymlinks(path)
+}
+
+// ExpandHome reads a path as a shell would: it removes enclosing quotes, and replaces a leading ~
+// or $HOME. Versions up to 0.6 took those literally, and may have stored data under that name. The
+// path therefore stays as it is if it exists in base.
+func ExpandHome(path, base, home string) string {
+	expanded := unquoted(path)
+	for _, name := range []string{"~", "$HOME", "${HOME}"} {
+		if rest, ok := cutFirstElement(expanded, name); ok && home != "" {
+			expanded = filepath.Join(home, rest)
+		}
+	}
+	// An empty path would turn off the feature, such as an ACL.
+	if expanded == path || expanded == "" {
+		return path
+	}
+	if _, err := os.Lstat(resolve(base, path)); err == nil {
+		return path
+	}
+	return expanded
+}
+
+func cutFirstElement(path, name string) (rest string, ok bool) {
+	rest, ok = strings.CutPrefix(path, name)
+	return rest, ok && (rest == "" || os.IsPathSeparator(rest[0]))
+}
