@@ -23,19 +23,12 @@ import (
 // nodeFlags holds the flags that select a node.
 type nodeFlags struct {
 	source  `group:"node"`
-	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags or a ./data, the installed service."`
+	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags, the one in ./data or the installed service."`
 	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
 }
 
 // isRemote reports whether the flags select a node by its console.
 func (n *nodeFlags) isRemote() bool { return n.Console != "" || n.CAFile != "" }
-
-// defaultToService is source.defaultToService for a local node.
-func (n *nodeFlags) defaultToService(stderr io.Writer) {
-	if !n.isRemote() {
-		n.source.defaultToService(stderr)
-	}
-}
 
 // findLocalNode returns the configuration of the local node. A running node is found even if its
 // files have become invalid since it started. The result then holds only its data directory.
@@ -54,13 +47,16 @@ func (n *nodeFlags) findLocalNode(stderr io.Writer) (*config.Config, error) {
 
 // connect returns a client for the node at --console, or for the local node's Unix socket. cfg is
 // nil in the first case.
-func (n *nodeFlags) connect(stderr io.Writer) (a *apiclient.Client, cfg *config.Config, err error) {
+func (n *nodeFlags) connect(p purpose, stderr io.Writer) (a *apiclient.Client, cfg *config.Config, err error) {
 	if n.isRemote() {
 		a, err := apiclient.Remote(n.Console, n.CAFile, os.Getenv(apiclient.PasswordVariable))
 		if err != nil {
 			return nil, nil, usageError("%w", err)
 		}
 		return a, nil, nil
+	}
+	if err := n.selectBroker(p, stderr); err != nil {
+		return nil, nil, err
 	}
 	cfg, err = n.findLocalNode(stderr)
 	if err != nil {
@@ -70,6 +66,7 @@ func (n *nodeFlags) connect(stderr io.Writer) (a *apiclient.Client, cfg *config.
 		return nil, nil, fmt.Errorf("connect to %s: %w\nrun this command as the broker's user, or use --console", node.SocketPath(cfg), err)
 	}
 	a = apiclient.Local(node.SocketPath(cfg))
+	a.WriteRefusal = n.refusal
 	if n.service != nil && cfg.Store.Persistence {
 		a.NoSocketHint = "if the service is stopped, run sudo systemctl start " + serviceName + "; journalctl -u " + serviceName +
 			" shows its log; if it is running, run this command with sudo"
@@ -117,8 +114,7 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	defer stop()
 	// a second signal ends a process that is blocked on its input or output
 	context.AfterFunc(ctx, stop)
-	c.defaultToService(stderr)
-	a, _, err := c.connect(stderr)
+	a, _, err := c.connect(toAsk, stderr)
 	if err != nil {
 		return reportError(stderr, err)
 	}

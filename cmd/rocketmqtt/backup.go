@@ -24,6 +24,8 @@ type backupCommand struct {
 	nodeFlags
 	File  string `arg:"" help:"Archive to write, or - for standard output. A name that ends in .gz or .tgz selects gzip."`
 	Quiet bool   `short:"q" help:"Print only warnings and errors."`
+
+	isStopped bool
 }
 
 // Help returns the text that is printed after the usage line.
@@ -39,8 +41,7 @@ func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its output
 	meter := newArchiveMeter(stderr, b.Quiet)
-	b.defaultToService(stderr)
-	a, cfg, err := b.connect(stderr)
+	a, cfg, err := b.connect(toCopy, stderr)
 	if err != nil {
 		return reportError(stderr, err)
 	}
@@ -56,6 +57,9 @@ func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
 		printError(stderr, fmt.Errorf("warning: skipped %q, which is not a regular file or has an unsupported name", name))
 	}
 	meter.printSummary("backed up", m)
+	if b.isStopped {
+		_, _ = io.WriteString(meter.w, "the broker is stopped, so the backup was read from its files\n")
+	}
 	printLocations(meter.w, cfg, b.File)
 	return exitOK
 }
@@ -73,7 +77,7 @@ func (b *backupCommand) save(
 		return nil, err
 	}
 	defer out.discard()
-	in, err := openBackup(ctx, a, cfg)
+	in, err := b.open(ctx, a, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -106,12 +110,13 @@ func (b *backupCommand) save(
 	return &r.Manifest, nil
 }
 
-// openBackup returns the archive of the running node or, if there is none, of cfg's data directory.
-func openBackup(ctx context.Context, a *apiclient.Client, cfg *config.Config) (io.ReadCloser, error) {
+// open returns the archive of the running node or, if there is none, of cfg's data directory.
+func (b *backupCommand) open(ctx context.Context, a *apiclient.Client, cfg *config.Config) (io.ReadCloser, error) {
 	body, unreachable := a.Stream(ctx, http.MethodGet, "/backup", nil, nil)
 	if !errors.Is(unreachable, apiclient.ErrNoLocalNode) {
 		return body, unreachable
 	}
+	b.isStopped = true
 	r, w := io.Pipe()
 	go func() {
 		err := node.BackUpStopped(w, cfg)
@@ -122,24 +127,4 @@ func openBackup(ctx context.Context, a *apiclient.Client, cfg *config.Config) (i
 		w.CloseWithError(err)
 	}()
 	return r, nil
-}
-
-// isInside reports whether path is dir or one of its descendants.
-func isInside(path, dir string) bool {
-	outer, err := os.Stat(dir)
-	if err != nil {
-		return false
-	}
-	path, err = filepath.Abs(path)
-	if err != nil {
-		return false
-	}
-	for ; ; path = filepath.Dir(path) {
-		if info, err := os.Stat(path); err == nil && os.SameFile(info, outer) {
-			return true
-		}
-		if path == filepath.Dir(path) {
-			return false
-		}
-	}
 }

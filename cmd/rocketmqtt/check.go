@@ -32,8 +32,10 @@ type checkCommand struct {
 const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
-	if len(c.Port) == 0 && !c.Verbose && !c.Quiet {
-		c.defaultToService(stderr)
+	if c.Conf != "" || (len(c.Port) == 0 && !c.Verbose && !c.Quiet) {
+		named := c.DataDir
+		c.selectFiles(stderr)
+		c.DataDir = named // check an edited dataDir, whatever a running broker uses
 	}
 	l, err := c.loadWith(c.brokerFlags)
 	cfg, report := l.cfg, l.report

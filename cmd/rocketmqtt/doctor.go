@@ -28,7 +28,7 @@ func (*doctorCommand) Help() string {
 }
 
 func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
-	d.defaultToService(stderr)
+	d.selectFiles(stderr)
 	cfg, report, err := d.load()
 	var findings string
 	if err != nil {

@@ -46,8 +46,7 @@ func (*exportCommand) Help() string {
 func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
 	ctx, stop := transferContext()
 	defer stop()
-	e.defaultToService(stderr)
-	a, cfg, err := e.connect(stderr)
+	a, cfg, err := e.connect(toCopy, stderr)
 	if err != nil {
 		return reportError(stderr, err)
 	}

@@ -51,6 +51,7 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 			_ = f.Close() // none of them holds a result
 		}
 	}()
+	c.locate(toFill) // reading the file can already need the configuration
 	file, saved, err := c.open()
 	if err == nil && dynsec.Matches(startOf(file)) && !exportfile.Matches(startOf(file)) {
 		return reportError(stderr, c.importSecurity(file, stdout))
@@ -67,14 +68,12 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	ctx, stop := transferContext()
 	defer stop()
-	if !c.isRemote() {
-		if err := c.requireTarget(stderr); err != nil {
-			return reportError(stderr, err)
-		}
-	}
-	a, cfg, err := c.connect(stderr)
+	a, cfg, err := c.connect(toFill, stderr)
 	if err != nil {
 		return reportError(stderr, err)
+	}
+	if !c.JSON {
+		printLocations(stderr, cfg, "-")
 	}
 	report, err = c.importExport(ctx, a, file, stderr)
 	if err != nil && ctx.Err() != nil {
@@ -82,9 +81,6 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	if err == nil {
 		err = c.print(stdout, "imported", report)
-	}
-	if err == nil && !c.JSON {
-		printLocations(stderr, cfg, "-")
 	}
 	return reportError(stderr, err)
 }

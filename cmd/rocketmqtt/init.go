@@ -19,7 +19,7 @@ import (
 
 type initCommand struct {
 	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory for the files. Default: that of the installed service if root runs the command, otherwise ./conf."`
-	DataDir string   `placeholder:"DIR" xor:"data" help:"Data directory. Default: that of the installed service, otherwise ./data."`
+	DataDir string   `placeholder:"DIR" xor:"data" help:"Data directory. Default: that of the installed service, ./data for ./conf, and otherwise data in the conf directory."`
 	Host    []string `placeholder:"NAME" help:"A name or IP address that clients connect to, besides this machine's own. May be repeated."`
 	User    string   `placeholder:"NAME" xor:"user" help:"Name of the first MQTT user, which may use all topics. Default: app."`
 	Plain   bool     `xor:"plain" help:"Also serve MQTT without TLS on port 1883, for devices that cannot use TLS."`
@@ -52,12 +52,14 @@ func (c *initCommand) run(stdout, stderr io.Writer) (code int) {
 	switch {
 	case c.service != nil && !c.service.isReadable():
 		err = fmt.Errorf("%s; run this command with sudo", c.service.describePrivacy())
+	case c.service != nil && c.service.unresolvedInConf() >= 0:
+		err = usageError("only systemd can resolve %s in the service's unit; name the directories with --conf and --data-dir", c.Conf)
 	case c.Renew:
 		err = c.renew(stdout)
 	case c.isSetUp():
 		err = c.repeat(stdout)
 	default:
-		err = c.create(stdout)
+		err = c.create(stdout, stderr)
 	}
 	return reportError(stderr, err)
 }
@@ -77,6 +79,7 @@ func (c *initCommand) checkFlags() (err error) {
 
 // chooseDir gives Conf and CAKey their absolute values.
 func (c *initCommand) chooseDir(stderr io.Writer) {
+	c.Conf, c.CAKey = expandHome(c.Conf), expandHome(c.CAKey)
 	switch v := findService(); {
 	case v == nil:
 	case c.Conf == "" && os.Geteuid() == 0, isSameFile(c.Conf, v.conf):
@@ -105,15 +108,17 @@ func (c *initCommand) isSetUp() bool {
 }
 
 // create writes all files or none.
-func (c *initCommand) create(stdout io.Writer) (err error) {
-	dataDir, _ := c.source("").dataDir() // only conf files can be unreadable
-	dataDir = absolute(cmp.Or(c.DataDir, dataDir))
+func (c *initCommand) create(stdout, stderr io.Writer) (err error) {
+	dataDir, dataDirValue, err := c.chooseDataDir()
+	if err != nil {
+		return err
+	}
 	if err := cmp.Or(c.checkUnconfigured(), c.checkOutside(dataDir)); err != nil {
 		return err
 	}
 	c.User = cmp.Or(c.User, defaultUser)
 	result, err := setup.Generate(setup.Options{
-		DataDir: dataDir, Hosts: setup.Merge(c.Host, setup.MachineHosts()), User: c.User, Plain: c.Plain, Now: time.Now(),
+		DataDir: dataDirValue, Hosts: setup.Merge(c.Host, setup.MachineHosts()), User: c.User, Plain: c.Plain, Now: time.Now(),
 	})
 	if err != nil {
 		return err
@@ -136,6 +141,7 @@ func (c *initCommand) create(stdout io.Writer) (err error) {
 	}
 	d.User, d.Password = c.User, result.Password
 	d.ConsoleUser, d.ConsolePassword = setup.ConsoleUser, result.ConsolePassword
+	noteOtherStore(stderr, d)
 	// Files whose passwords nobody has seen would only be in the way.
 	return c.print(stdout, d, c.formatCreated(d, w.group >= 0))
 }

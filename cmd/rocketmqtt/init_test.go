@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -112,6 +113,31 @@ func TestInitWithoutPackage(t *testing.T) {
 	m.expect("init --plain", exitOK, "Plain port  1883", "rocketmqtt serve --conf "+m.home+"/conf\n", m.home+"/conf/ca.key",
 		"The data directory is "+m.home+"/data.")
 	m.expect("check --summary --conf conf", exitOK, "1883  MQTT", "8883  MQTT, TLS")
+	m.expect("init --conf .", exitUsage, "already uses "+m.home+"/data")
+	m.expect("init --conf second", exitOK, "The data directory is "+m.home+"/second/data.")
+
+	testutil.Must(t, os.Rename(m.home+"/conf", m.conf+"/conf"))
+	m.expect("check --summary --conf ../etc/conf", exitOK, m.conf+"/data")
+}
+
+// The init of version 0.6 wrote an absolute dataDir, which stays behind when an installation moves.
+func TestMovedInstallationWarns(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	testutil.Must(t, os.Mkdir(m.home+"/conf", 0o750))
+	m.write(m.home+"/conf/service.conf", noPorts+"dataDir="+m.state+"\n")
+	_, stop := m.serve(m.home, "--conf conf")
+	stop()
+	testutil.Must(t, os.Rename(m.state, m.home+"/data"))
+
+	const remedy = "dataDir=${confDir}/../data"
+	log, stop := m.serve(m.home, "--conf conf")
+	stop()
+	if !regexp.MustCompile(`level=WARN .*has no store.*set ` + regexp.QuoteMeta(remedy)).MatchString(log) {
+		t.Errorf("the startup log is:\n%s", log)
+	}
+	m.write(m.home+"/conf/service.conf", noPorts+remedy)
+	m.expect("backup copy.tar --conf conf", exitOK, "the data directory is "+m.home+"/data\n")
 }
 
 func TestInitChangesNothingIfItFails(t *testing.T) {

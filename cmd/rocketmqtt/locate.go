@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,56 +16,211 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 )
 
-// A broker's data directory depends on more than its conf files: a relative dataDir is resolved
-// against the working directory, and a service has variables of its own. This file decides which
-// broker a command means. A data directory that the command names, or that is in use here, wins.
+// This file collects the facts for chooseTarget, and applies its choice to a source.
 
 // defaultDataDir is the default of the key dataDir.
 const defaultDataDir = "data"
 
-// locate makes --conf refer to the same data as it does for the broker that uses it.
-func (s *source) locate() {
+// announcement is what a running broker tells commands about itself. The paths are absolute.
+type announcement struct {
+	workDir string
+	dataDir string // empty without persistence
+	conf    string // empty without --conf
+}
+
+func (s *source) announcement(cfg *config.Config) announcement {
+	a := announcement{workDir: absolute(".")}
+	if cfg.Store.Persistence {
+		a.dataDir = absolute(cfg.Store.DataDir)
+	}
+	if s.Conf != "" {
+		a.conf = absolute(s.Conf)
+	}
+	return a
+}
+
+// purpose is what a command does with its broker.
+type purpose int
+
+const (
+	toAsk  purpose = iota // read files or send requests; see apiclient.Client.WriteRefusal
+	toCopy                // backup and export
+	toFill                // import and restore
+)
+
+// selectBroker points s at the broker that the command means, and says so if that may surprise.
+func (s *source) selectBroker(p purpose, stderr io.Writer) error {
+	s.locate(p)
+	if s.refusal != nil && p != toAsk {
+		return s.refusal
+	}
+	s.printNote(stderr)
+	return s.notRunning
+}
+
+// selectFiles is selectBroker for check and doctor, which need no running broker.
+func (s *source) selectFiles(stderr io.Writer) {
+	s.locate(toAsk)
+	s.printNote(stderr)
+	if s.notRunning != nil {
+		printError(stderr, fmt.Errorf("note: %w", s.notRunning))
+	}
+	s.noteDefaults(stderr)
+}
+
+func (s *source) printNote(stderr io.Writer) {
+	if s.note != "" {
+		printError(stderr, errors.New("note: "+s.note))
+	}
+}
+
+// locate is the silent part of selectBroker. Only its first call has an effect.
+func (s *source) locate(p purpose) {
 	if s.located {
 		return
 	}
-	s.located = true
-	if s.Conf == "" || s.namesDataDir() {
-		return
+	s.located, s.Conf = true, expandHome(s.Conf)
+	f := s.survey(p)
+	t, d := chooseTarget(f.situation)
+	switch t {
+	case useLocal:
+	case usePeer:
+		*s = f.asPeer
+	case useService:
+		*s = f.asService
+	case useNone:
+		s.notRunning = f.describeNotRunning(s.Conf)
 	}
-	if as, ok := s.asService(); ok {
-		// A store here may be the leftover of a command that missed the service.
-		here := as.localStore()
-		if here == "" || (as.storeMarker() != "" && !isAnswering(here)) {
-			*s = as
+	s.note, s.refusal = f.describeChoice(t, d), f.describeDoubt(d)
+}
+
+// findings is a situation, together with the brokers that it is about.
+type findings struct {
+	situation
+	asService, asPeer             source
+	localDir, serviceDir, peerDir string
+	localBroker                   announcement
+}
+
+func (s *source) survey(p purpose) (f findings) {
+	f.namesDataDir, f.hasConf, f.hasSettings, f.fillsStore = s.namesDataDir(), s.Conf != "", s.hasSettings(), p == toFill
+	if f.namesDataDir {
+		return f
+	}
+	f.localDir, _ = s.dataDir() // loading reports an unreadable file
+	f.local = presenceOf(f.localDir)
+	if v := findService(); v != nil && (!f.hasConf || v.mayUse(s.Conf)) {
+		f.addService(s.withService(v))
+	}
+	if f.local == running && f.hasConf {
+		f.compareLocalConf(s.Conf)
+	}
+	if f.hasConf || (!f.hasSettings && f.local != running) {
+		f.addPeer(s)
+	}
+	return f
+}
+
+func (f *findings) addService(as source) {
+	v := as.service
+	f.hasService, f.asService = true, as
+	f.serviceDir, _ = as.dataDir()
+	f.service, f.isServicePrivate, f.isServiceUnresolved = presenceOf(f.serviceDir), !v.isReadable(), as.unresolvedPart() != ""
+
+	isHere := isSameFile(".", v.WorkingDirectory) || isSameFile(f.localDir, f.serviceDir)
+	f.isServiceInUse = !isHere && v.isInUse()
+	if isHere || (f.hasConf && as.localStore() == "") {
+		f.local = absent
+	}
+}
+
+func (f *findings) compareLocalConf(conf string) {
+	a, ok := findBrokerIn(f.localDir)
+	f.localBroker = a
+	_, missing := os.Stat(a.conf)
+	switch {
+	// Configurations that name the same absolute directory describe the same broker.
+	case filepath.IsAbs(f.localDir), ok && isSameConf(a.conf, conf):
+		f.localConf = sameConf
+	case ok && a.conf == "":
+		f.localConf = noConf
+	case ok && missing == nil: // otherwise it may have been renamed to conf
+		f.localConf = otherConf
+	}
+}
+
+// isSameConf allows for the two ways to name a mosquitto.conf.
+func isSameConf(a, b string) bool {
+	fileA, _ := findMosquittoConf(a) // loading reports the error
+	fileB, _ := findMosquittoConf(b)
+	return isSameFile(a, b) || isSameFile(fileA, fileB)
+}
+
+func (f *findings) addPeer(s *source) {
+	for _, a := range findBrokers(s.Conf) {
+		isInMemory := a.conf != "" && a.dataDir == ""
+		if !f.hasConf && (a.conf == "" || isInMemory || !isSameFile(a.workDir, ".")) {
+			continue
 		}
-		return
+		as := *s
+		if f.hasService {
+			as = f.asService // the configuration may need the unit's variables
+		}
+		as.Conf, as.workDir, as.DataDir = cmp.Or(s.Conf, a.conf), a.workDir, a.dataDir
+		dir, ok := as.dataDir()
+		switch {
+		case !ok, f.hasService && isSamePlace(dir, f.serviceDir):
+		case isSamePlace(dir, f.localDir), isInMemory: // we would find its socket anyway
+			f.local, f.localConf = running, sameConf
+		case !f.hasPeer && presenceOf(dir) != absent: // a container's paths are not ours
+			f.hasPeer, f.asPeer, f.peerDir = true, as, dir
+		}
 	}
-	if dir := findWorkDir(s.Conf); dir != "" && s.localStore() == "" {
-		s.workDir = dir
+}
+
+// presenceOf examines a data directory. dir is empty if the configuration cannot be read.
+func presenceOf(dir string) presence {
+	switch {
+	case dir == "":
+		return absent
+	case isAnswering(dir):
+		return running
+	case node.StoreMarker(dir) != "":
+		return stopped
 	}
+	return absent
 }
 
 // locateForServing is locate for serve, which takes over the service's store only if it would
 // otherwise start empty. That lets an operator repair or debug the service by hand.
 func (s *source) locateForServing() {
-	s.located = true
+	s.located, s.Conf = true, expandHome(s.Conf)
 	if s.namesDataDir() || os.Getenv("NOTIFY_SOCKET") != "" { // systemd has applied the unit
 		return
 	}
-	if as, ok := s.asService(); ok && as.storeMarker() != "" && as.localStore() == "" {
+	v := findService()
+	if v == nil || !isSameFile(s.Conf, v.conf) {
+		return
+	}
+	if as := s.withService(v); as.storeMarker() != "" && as.localStore() == "" {
 		*s = as
 	}
 }
 
-// asService returns s with the unit's settings, if --conf is that of the installed service.
-func (s *source) asService() (as source, ok bool) {
-	v := findService()
-	if v == nil || !isSameFile(s.Conf, v.conf) {
-		return as, false
+// withService returns s with the unit's settings.
+func (s *source) withService(v *service) source {
+	as := *s
+	as.Conf, as.service, as.workDir = cmp.Or(s.Conf, v.conf), v, v.WorkingDirectory
+	return as
+}
+
+// unresolvedPart returns the part of the unit that makes a directory of s uncertain, or "".
+func (s *source) unresolvedPart() string {
+	if s.service == nil {
+		return ""
 	}
-	as = *s
-	as.service, as.workDir = v, v.WorkingDirectory
-	return as, true
+	dir, _ := s.dataDir()
+	return cmp.Or(s.service.UnresolvedPart(s.service.conf), s.service.UnresolvedPart(dir))
 }
 
 // storeMarker returns a file that shows that the data directory has been used, or "".
@@ -93,52 +250,14 @@ func (s *source) namesDataDir() bool {
 	return dir != unset.Value
 }
 
-// isDefault reports whether neither a flag nor a variable describes a broker.
-func (s *source) isDefault() bool {
+// hasSettings reports whether --set or a variable describes a broker.
+func (s *source) hasSettings() bool {
 	describesBroker := func(variable string) bool {
 		name, value, _ := strings.Cut(variable, "=")
 		isLogin := name == apiclient.PasswordVariable || name == "ROCKETMQTT_DOCTOR_PASSWORD"
 		return strings.HasPrefix(name, "ROCKETMQTT_") && value != "" && !isLogin
 	}
-	return s.Conf == "" && s.DataDir == "" && len(s.Set) == 0 && !slices.ContainsFunc(os.Environ(), describesBroker)
-}
-
-// defaultToService selects the installed service, if the command has no flags and there is no
-// ./data. If it has to ignore a service that is in use, it says why.
-func (s *source) defaultToService(stderr io.Writer) {
-	v := findService()
-	if v == nil || !s.isDefault() {
-		return
-	}
-	var why string
-	hasOwnData := node.StoreMarker(defaultDataDir) != "" && !isSameFile(".", v.WorkingDirectory)
-	switch {
-	case hasOwnData:
-		why = fmt.Sprintf("%s exists; to use the service, pass --conf %s", absolute(defaultDataDir), v.conf)
-	case v.isReadable():
-		s.Conf = v.conf
-		return
-	default:
-		why = v.describePrivacy() + "; to use the service, run this command with sudo"
-	}
-	if v.isInUse() {
-		printError(stderr, fmt.Errorf("note: ignoring the installed service, because %s", why))
-	}
-}
-
-// requireTarget is defaultToService for the commands that change a whole store. They never choose
-// the service by themselves, but neither do they fill a new ./data while it is in use.
-func (s *source) requireTarget(stderr io.Writer) error {
-	v := findService()
-	if v == nil || !s.isDefault() || isSameFile(".", v.WorkingDirectory) {
-		return nil
-	}
-	if v.isInUse() && node.StoreMarker(defaultDataDir) == "" {
-		return usageError("nothing was changed, because it is unclear which broker is meant\n"+
-			"for the installed service, pass --conf %s; for a new directory here, pass --data-dir %s", v.conf, defaultDataDir)
-	}
-	printError(stderr, fmt.Errorf("note: using %s; to use the installed service, pass --conf %s", absolute(defaultDataDir), v.conf))
-	return nil
+	return len(s.Set) > 0 || slices.ContainsFunc(os.Environ(), describesBroker)
 }
 
 // prepareDataDir lets the installed service use a data directory that root is about to fill. The
@@ -159,8 +278,12 @@ func (s *source) prepareDataDir(dir string) error {
 
 // isAnswering reports whether a node is running in a data directory.
 func isAnswering(dir string) bool {
-	c, err := net.Dial("unix", node.SocketPath(configWithDataDir(dir)))
+	c, err := dialNode(dir)
 	return err == nil && c.Close() == nil
+}
+
+func dialNode(dir string) (net.Conn, error) {
+	return net.Dial("unix", node.SocketPath(configWithDataDir(dir)))
 }
 
 // configWithDataDir returns a configuration that is only good for finding the node's socket.
@@ -168,32 +291,4 @@ func configWithDataDir(dir string) *config.Config {
 	cfg := new(config.Config)
 	cfg.Store.DataDir, cfg.Store.Persistence = dir, true
 	return cfg
-}
-
-func isSameFile(a, b string) bool {
-	first, err := os.Stat(a)
-	if err != nil {
-		return false
-	}
-	second, err := os.Stat(b)
-	return err == nil && os.SameFile(first, second)
-}
-
-// absolute returns path unchanged if the working directory is unknown.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
-}
-
-// printLocations names what a command has used, so that a wrong directory does not go unnoticed.
-// cfg is nil for a remote node, and output is "-" if the command has written no file.
-func printLocations(w io.Writer, cfg *config.Config, output string) {
-	if cfg != nil && cfg.Store.Persistence {
-		_, _ = fmt.Fprintf(w, "the data directory is %s\n", absolute(cfg.Store.DataDir))
-	}
-	if output != "-" {
-		_, _ = fmt.Fprintf(w, "wrote %s\n", absolute(output))
-	}
 }

@@ -121,6 +121,18 @@ func TestCommandsFindTheService(t *testing.T) {
 	m.expect("retained count", exitOK, "0", "ignoring the installed service")
 	stop()
 	m.expect("export - "+conf, exitOK, "1 retained message", data)
+	m.expect("backup here.tar", exitOK, "the broker is stopped", "the data directory is "+m.home+"/data\n")
+
+	// Once the service runs, the stopped store competes with it.
+	_, stop = m.serve(m.state, conf, "ROCKETMQTT_SECRET_KEY=s3 cret")
+	defer stop()
+	m.expect("retained get plant/state", exitOK, "using the installed service")
+	for _, command := range []string{"backup copy.tar", "export -", "import copy.jsonl", "restore copy.tar --force"} {
+		m.expect(command, exitUsage, "pass"+conf, "pass --data-dir data")
+	}
+	m.expect("retained clear # --yes", exitFailed, "pass"+conf)
+	m.expect("backup copy.tar"+conf, exitOK, "1 retained message", data)
+	m.expect("backup here.tar --data-dir data", exitOK, "the broker is stopped")
 }
 
 func TestCommandsFollowOverridesOfTheUnit(t *testing.T) {
@@ -130,6 +142,7 @@ func TestCommandsFollowOverridesOfTheUnit(t *testing.T) {
 	m.write(m.conf+"/service.conf", noPorts)
 	testutil.Must(t, os.Mkdir(m.units+"/rocketmqtt.service.d", 0o750))
 	for override, want := range map[string]string{
+		"WorkingDirectory=/srv/%N":                                         "/srv/rocketmqtt/data",
 		"WorkingDirectory=/srv":                                            "/srv/data",
 		"Environment=ROCKETMQTT_DATA_DIR=fleet":                            m.state + "/fleet",
 		"ExecStart=\nExecStart=/bin/r -c " + m.conf + " --data-dir=/disk2": "/disk2",
@@ -137,6 +150,15 @@ func TestCommandsFollowOverridesOfTheUnit(t *testing.T) {
 		m.write(m.units+"/rocketmqtt.service.d/override.conf", "[Service]\n"+override+"\n")
 		m.expect("status", exitFailed, want+"/api.sock")
 	}
+
+	m.write(m.conf+"/service.conf", "")
+	for _, override := range []string{"WorkingDirectory=" + m.state + "/%m", "Environment=ROCKETMQTT_DATA_DIR=%m"} {
+		m.write(m.units+"/rocketmqtt.service.d/override.conf", "[Service]\n"+override+"\n")
+		for _, command := range []string{"restore copy.tar", "backup copy.tar", "init"} {
+			m.expect(command+" --conf "+m.conf, exitUsage, "depend on %m", "--data-dir")
+		}
+	}
+	m.expect("init --data-dir "+m.state+" --conf "+m.conf, exitOK)
 }
 
 // Someone who uses the package's binary and conf files, but not its unit, keeps their own data.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,7 +19,7 @@ import (
 // stopped.
 func (p *passwdRun) warnAboutStoredUser() {
 	from := source{Conf: cmp.Or(p.Conf, os.Getenv("ROCKETMQTT_CONF")), DataDir: p.DataDir}
-	from.defaultToService(io.Discard)
+	from.locate(toAsk)
 	cfg, _, err := from.load()
 	var isStored bool
 	var order loginOrder

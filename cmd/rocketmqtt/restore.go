@@ -34,7 +34,7 @@ func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its input
 	if !c.VerifyOnly {
-		if err := c.requireTarget(stderr); err != nil {
+		if err := c.selectBroker(toFill, stderr); err != nil {
 			return reportError(stderr, err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -76,9 +75,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	var invalid atomic.Pointer[error] // the result of the last reload
 	ctx, done := untilSignal(log, stopping, func() { invalid.Store(new(s.reload(logs, service, reload))) })
 	defer done()
-	if s.Conf != "" && cfg.Store.Persistence && !filepath.IsAbs(cfg.Store.DataDir) && !s.namesDataDir() {
-		defer announceWorkDir(s.Conf)()
-	}
+	defer announce(s.announcement(cfg))()
 	pid := pidFile{cfg.Process.PIDFile, log}
 	pid.writeIfMissing()
 	defer pid.remove()

@@ -57,6 +57,7 @@ func findService() *service {
 // complete adds the unit's flags and variables to the options of a command, which take precedence.
 func (v *service) complete(o config.Options) config.Options {
 	o.DataDir = cmp.Or(o.DataDir, v.dataDir)
+	o.Home = v.Home
 	o.Set = slices.Concat(v.set, o.Set)
 	for name, value := range v.Environment {
 		if _, own := os.LookupEnv(name); !own {
@@ -66,15 +67,25 @@ func (v *service) complete(o config.Options) config.Options {
 	return o
 }
 
+// mayUse reports whether conf is the service's, or could be once systemd has resolved the unit.
+func (v *service) mayUse(conf string) bool {
+	if i := v.unresolvedInConf(); i >= 0 {
+		return strings.HasPrefix(absolute(conf), v.conf[:i])
+	}
+	return isSameFile(conf, v.conf)
+}
+
+// unresolvedInConf returns the index of an unresolved specifier or variable in v.conf, or -1.
+func (v *service) unresolvedInConf() int {
+	if v.UnresolvedPart(v.conf) == "" {
+		return -1
+	}
+	return strings.IndexAny(v.conf, "%$")
+}
+
 // owns reports whether path is in the service's own directory.
 func (v *service) owns(path string) bool {
 	return v.WorkingDirectory != "/" && isBelow(absolute(path), v.WorkingDirectory)
-}
-
-// isBelow is like isInside, but compares only the names, so the files need not exist.
-func isBelow(path, dir string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
 }
 
 // isInUse reports whether the service has been started or configured. Some people install the

@@ -22,6 +22,10 @@ type source struct {
 	located bool
 	service *service // nil unless the command concerns the installed service
 	workDir string   // the broker's working directory, if it is not ours
+
+	note       string // about the choice of the broker
+	refusal    error  // if set, the command must not change or copy the broker
+	notRunning error  // if set, the broker that answers in dataDir is the wrong one
 }
 
 // loaded is the result of loading a configuration.
@@ -39,7 +43,9 @@ func (s *source) load() (*config.Config, *config.Report, error) {
 
 // loadWith loads the configuration from our conf files or from a mosquitto.conf.
 func (s *source) loadWith(flags brokerFlags) (loaded, error) {
-	s.locate()
+	if s.Conf != "" { // otherwise, only selectBroker looks beyond ./data
+		s.locate(toAsk)
+	}
 	l, err := s.collect(flags)
 	if err != nil {
 		return l, err
@@ -54,12 +60,15 @@ func (s *source) loadWith(flags brokerFlags) (loaded, error) {
 	if s.Conf == "" {
 		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
 	}
+	if err == nil && l.options.ConfDir != "" && !s.namesDataDir() {
+		l.report.Warnings = append(l.report.Warnings, unusedStoreWarnings(l.cfg, s.Conf)...)
+	}
 	return l, err
 }
 
 // collect fills in the options for loading, and translates a mosquitto.conf.
 func (s *source) collect(flags brokerFlags) (l loaded, err error) {
-	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ(), WorkDir: s.workDir}
+	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ(), WorkDir: s.workDir, Home: homeDir()}
 	if s.service != nil {
 		o = s.service.complete(o)
 	}

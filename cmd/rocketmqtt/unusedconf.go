@@ -2,12 +2,16 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // usualConfDirs returns the directories in which operators usually keep the configuration.
@@ -22,6 +26,27 @@ func unusedConfWarnings(dirs []string) []string {
 		}
 	}
 	return nil
+}
+
+// unusedStoreWarnings warns if the broker would start empty although there is a store beside its
+// conf directory. That happens when an installation with an absolute dataDir has been moved.
+func unusedStoreWarnings(cfg *config.Config, conf string) []string {
+	entries, err := os.ReadDir(cfg.Store.DataDir)
+	isNew := errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
+	if !isNew || !cfg.Store.Persistence || cfg.Store.Type != config.StoreEmbedded {
+		return nil
+	}
+
+	near := defaultDataDir
+	if filepath.Base(absolute(conf)) == defaultConfDir {
+		near = "../" + defaultDataDir
+	}
+	dir := absolute(filepath.Join(conf, near))
+	if node.StoreMarker(dir) == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("dataDir %s has no store, so the broker starts without any sessions, messages or enrolled users: "+
+		"to use the store in %s instead, set dataDir=%s/%s", absolute(cfg.Store.DataDir), dir, config.ConfDirVariable, near)}
 }
 
 func confFileNames() []string {

@@ -78,9 +78,9 @@ func logNewStore(dir string, log *slog.Logger) {
 	if hasEmbeddedStore(dir) {
 		return
 	}
-	hint := "if you expected existing sessions and messages, check dataDir and that its volume is mounted"
+	hint := "if you expected existing sessions, messages or enrolled users, check dataDir and that its volume is mounted"
 	if !filepath.IsAbs(dir) {
-		hint = "dataDir is relative to the working directory; if you expected existing sessions and messages, " +
+		hint = "dataDir is relative to the working directory; if you expected existing sessions, messages or enrolled users, " +
 			"start the broker from the previous directory or pass --data-dir"
 	}
 	log.Info("creating a new, empty store", "dir", absolutePath(dir), "hint", hint)

@@ -56,7 +56,7 @@ type File struct {
 
 // Options describes a new broker.
 type Options struct {
-	DataDir string   // absolute
+	DataDir string   // absolute, or beginning with config.ConfDirVariable
 	Hosts   []string // the names and addresses for the certificate; the first is its common name
 	User    string
 	Plain   bool // also serve MQTT without TLS
@@ -167,8 +167,19 @@ func serviceConf(o Options) []byte {
 		port = "1883"
 	}
 	dataDir := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(o.DataDir)
+	if strings.HasPrefix(dataDir, config.ConfDirVariable) {
+		dataDir += rollbackGuard
+	}
 	return fmt.Appendf(nil, serviceConfTemplate, dataDir, port)
 }
+
+// rollbackGuard spells out a default with a value that version 0.6 refuses. That version would only
+// warn about a new key, and start with an empty store.
+const rollbackGuard = `
+
+# The data moves with this directory. Version 0.6 would not find it, so the next line stops that
+# version. To roll back, first give dataDir its absolute path, and then delete the line.
+store=auto`
 
 const serviceConfTemplate = `# Written by rocketmqtt init. Add any other key here (docs/reference/configuration.md), and
 # restart the broker. The files that are named below are reloaded when they change.

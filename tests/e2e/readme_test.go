@@ -18,10 +18,12 @@ import (
 const repository = "../.."
 
 // The quick start commands in README.md work as written, and print the output that the README
-// shows. The test overrides the ports and the data directory through the environment.
+// shows. The test overrides their ports and data directory through the environment. It then goes on
+// to init and to an upgrade, after which an enrolled device gets its pending message.
 func TestReadme(t *testing.T) {
 	doc := readExample(t, "serve")
-	env := quickStartEnv(t)
+	home := newOperatorHome(t)
+	env := append(quickStartEnv(t), "ROCKETMQTT_DATA_DIR="+home.dir+"/clone/data")
 	serve := startShell(t, doc.serve, env...)
 	serve.await("msg=ready")
 	client := startShell(t, doc.client, env...)
@@ -30,7 +32,9 @@ func TestReadme(t *testing.T) {
 	})
 	serve.signal(syscall.SIGINT)
 	testutil.Eventually(t, "the broker's exit", serve.hasExited)
-	secureAsInReadme(t, env)
+
+	home.secureAndReplaceClone()
+	home.secureAndUpgradeArchive()
 }
 
 func quickStartEnv(t *testing.T) []string {
@@ -41,19 +45,6 @@ func quickStartEnv(t *testing.T) []string {
 		// broker.Binary, also under a plain "go test".
 		"MAKEFLAGS=e", "CGO_ENABLED=0", "GOFLAGS=" + os.Getenv("GOFLAGS"),
 	}
-}
-
-// secureAsInReadme runs the commands for init, and reads the quick start's message with the CA file
-// and the password that they print.
-func secureAsInReadme(t *testing.T, env []string) {
-	t.Helper()
-	script, port := strings.ReplaceAll(findIn(t, "README.md", codeBlock("init"))[0], "~", t.TempDir()), porttest.Port(t)
-	env = append(env, "ROCKETMQTT_BIND_ADDRESS=127.0.0.1", "ROCKETMQTT_MQTT_TLS_PORT="+port, "ROCKETMQTT_MQTT_WSS_PORT=off")
-	serve := startShell(t, script, env...)
-	testutil.Eventually(t, "msg=ready from "+script, func() bool { return strings.Contains(serve.String(), "msg=ready") })
-	login := regexp.MustCompile(`--cafile \S+ -u app -P \S+`).FindString(serve.String())
-	client := startShell(t, "./rocketmqtt sub -h 127.0.0.1 -t 'hello/#' --from 1h -p "+port+" "+login, env...)
-	testutil.Eventually(t, "the message over TLS", func() bool { return strings.Contains(client.String(), "first message\n") })
 }
 
 // example is a command that starts a broker, the pub and sub commands after it, and their output.

@@ -49,6 +49,8 @@ type Client struct {
 	Timeout time.Duration
 	// NoSocketHint, if set, replaces the usual advice after ErrNoLocalNode.
 	NoSocketHint string
+	// WriteRefusal, if set, is returned instead of sending a request that could change something.
+	WriteRefusal error
 
 	http http.Client
 	base *url.URL
@@ -201,6 +203,9 @@ func (c *Client) call(ctx context.Context, timeout time.Duration, method, path s
 // newRequest omits parameters whose value is empty, so that a node of an older version rejects only
 // the filters that are really used.
 func (c *Client) newRequest(ctx context.Context, method, path string, query url.Values, body io.Reader) (*http.Request, error) {
+	if c.WriteRefusal != nil && method != http.MethodGet {
+		return nil, c.WriteRefusal
+	}
 	used := url.Values{}
 	for name := range query {
 		if query.Get(name) != "" {
