@@ -47,6 +47,8 @@ const hintNoSocket = "run this command as the broker's user, with the same --con
 type Client struct {
 	// Timeout limits each request, except for streams and deletions.
 	Timeout time.Duration
+	// NoStartupWait makes requests fail at once while the node is starting.
+	NoStartupWait bool
 	// NoSocketHint, if set, replaces the usual advice after ErrNoLocalNode.
 	NoSocketHint string
 	// WriteRefusal, if set, is returned instead of sending a request that could change something.
@@ -189,7 +191,7 @@ func (c *Client) call(ctx context.Context, timeout time.Duration, method, path s
 	if body != http.NoBody {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	resp, err := c.send(req)
+	resp, err := c.sendWhenStarted(req)
 	if err != nil {
 		return err
 	}

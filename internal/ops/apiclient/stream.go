@@ -31,10 +31,14 @@ func (c *Client) Stream(ctx context.Context, method, path string, query url.Valu
 		body = &requestStream{body, s.silence}
 	}
 	req, err := c.newRequest(ctx, method, path, query, body)
+	send := c.sendWhenStarted
+	if err == nil && body != nil {
+		send, err = c.send, c.awaitStartup(ctx)
+	}
 	if err == nil {
 		req.Close = true
 		req.Header.Set("TE", "trailers")
-		s.resp, err = c.send(req) //nolint:bodyclose // closed by responseStream.Close
+		s.resp, err = send(req) //nolint:bodyclose // closed by responseStream.Close
 	}
 	s.silence.Stop()
 	if err != nil {

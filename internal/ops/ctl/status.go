@@ -31,6 +31,7 @@ func (*Status) Help() string {
 
 // Execute implements Command.
 func (*Status) Execute(ctx context.Context, e *Env) error {
+	e.API.NoStartupWait = true // a startup is a state to report
 	var found object[admin.Overview]
 	if err := e.API.Get(ctx, "/overview", nil, &found); err != nil {
 		return err
