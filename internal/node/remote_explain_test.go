@@ -151,7 +151,7 @@ func TestExplainFindsALateSubscriptionOnRocketMQ(t *testing.T) {
 		writer, reader := c.nodes[2].Connect("writer"), c.nodes[1].Connect("reader")
 		writer.Publish("fleet/7/set", "on", 1)
 		reader.Subscribe("fleet/7/set", 1)
-		c.expectExplanation("fleet/7/set --client reader", "CAUSE +the client subscribed after the last message")
+		c.expectExplanation("fleet/7/set --client reader", "CAUSE +the client subscribed after the last message", "<nil>$")
 
 		writer.Publish("fleet/7/set", "off", 1)
 		reader.ReceiveMessage("fleet/7/set", "off", 1)

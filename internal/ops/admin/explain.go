@@ -21,6 +21,8 @@ type Explanation struct {
 	Unknown string `json:"unknown,omitempty" doc:"What could not be checked, including the nodes that gave no answer. If it is present, the absence of a cause does not mean that the message arrives."`
 	Client  string `json:"client,omitempty" doc:"The client ID that was checked, if it was found through the name of its user."`
 
+	Unblocked bool `json:"unblocked,omitempty" doc:"The cause is that the client subscribed after the last message. Nothing blocks the next one."`
+
 	NodeRef // in a cluster, the node that ran the checks
 
 	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The nodes whose events and subscribers were checked. Absent on a standalone broker."`
@@ -114,6 +116,7 @@ func (e *explainer) run() *Explanation {
 		}
 	}
 	e.stop(e.fallback.Cause, e.fallback.Remedy)
+	e.out.Unblocked = e.fallback.Unblocked
 	return e.out
 }
 

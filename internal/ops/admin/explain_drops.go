@@ -59,7 +59,7 @@ func (e *explainer) noteDrops(drops []recentDrop, recipient string, node NodeRef
 		case d.TopicUnknown:
 			e.unknown("the dropped messages may have included this topic; " + d.Remedy)
 		default:
-			e.fallback.Cause, e.fallback.Remedy = text, d.Remedy
+			e.fallback = Explanation{Cause: text, Remedy: d.Remedy}
 		}
 	}
 }

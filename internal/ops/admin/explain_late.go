@@ -44,6 +44,7 @@ func (e *explainer) noteLateSubscription() {
 		e.step("filter", "the subscription is newer than the last message")
 		e.fallback.Cause = fmt.Sprintf("the client subscribed after the last message, %s, so this subscription has not received it", why)
 		e.fallback.Remedy = "publish again now that the client is subscribed, " + remedy
+		e.fallback.Unblocked = true
 	}
 }
 

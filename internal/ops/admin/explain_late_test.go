@@ -65,6 +65,9 @@ func TestExplainLateSubscription(t *testing.T) {
 
 			e, err := n.Admin().Explain(topic, "7")
 			testutil.Must(t, err)
+			if e.Unblocked != (want == late) {
+				t.Errorf("Unblocked is %t", e.Unblocked)
+			}
 			got := e.Cause + e.Unknown
 			if !strings.Contains(got, want) || (got == "") != (want == "") || (e.Unknown != "") != (want == unsure) {
 				t.Errorf("got %+v, want %q", e, want)

@@ -40,7 +40,7 @@ func (c *Explain) Execute(ctx context.Context, e *Env) error {
 	default:
 		err = e.write(formatExplanation(&found.value))
 	}
-	if err == nil && found.value.Cause != "" {
+	if err == nil && found.value.Cause != "" && !found.value.Unblocked {
 		return exitFailing
 	}
 	return err
