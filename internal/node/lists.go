@@ -84,9 +84,9 @@ func (n *Node) openList(l storedList) error {
 		err = n.repairList(l, path)
 	case onRocketMQ:
 		return fmt.Errorf("%w; if another node is running, you can also move the file away, and this node reads the list from RocketMQ",
-			refuseList(err))
+			l.refuse(err))
 	default:
-		return refuseList(err)
+		return l.refuse(err)
 	}
 	if err != nil {
 		return err
@@ -96,13 +96,15 @@ func (n *Node) openList(l storedList) error {
 
 func isListDamage(err error) bool { return errors.Is(err, replica.ErrDamaged) || kv.IsUnreadable(err) }
 
-// refuseList adds the remedies to the error of a damaged list.
-func refuseList(damage error) error {
+// refuse adds the remedies to the error of a damaged list.
+func (l storedList) refuse(damage error) error {
+	const remedy = "put back an intact copy of the file, or keep what is left of it by starting once with rocketmqtt serve --repair"
 	if kv.IsUnreadable(damage) {
-		damage = fmt.Errorf("%w: %w", store.ErrCorrupt, damage) // a node does not wait for this
+		// A node does not wait for ErrCorrupt to go away.
+		return fmt.Errorf("%w: %w; %s", store.ErrCorrupt, damage, remedy)
 	}
-	return fmt.Errorf("%w; put back an intact copy of the file, or keep what is left of it by starting once with rocketmqtt serve --repair",
-		damage)
+	return fmt.Errorf("%w; %s; to keep an edit of your own, delete %s.witness, and the first line if it still holds the seal",
+		damage, remedy, l.file)
 }
 
 func (n *Node) repairList(l storedList, path string) error {
@@ -160,7 +162,7 @@ func StoppedLists() (all []backup.List) {
 		all = append(all, backup.List{Files: replica.FileNames(l.file), Copy: func(dir string, add backup.AddFile) error {
 			err := l.format.Copy(filepath.Join(dir, l.file), add)
 			if isListDamage(err) {
-				return refuseList(err)
+				return l.refuse(err)
 			}
 			return err
 		}})

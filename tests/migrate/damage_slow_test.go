@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -32,6 +33,25 @@ func TestRemediesForADamagedList(t *testing.T) {
 		n.expect(1, []string{"backup", "-"}, "the file is missing")
 		testutil.Must(t, os.WriteFile(path, intact, 0o600))
 		n.start().expectLockouts()
+	}
+}
+
+func TestEditedBansAreKeptAsTheErrorSays(t *testing.T) {
+	t.Parallel()
+	n := newUserNode(t).startWithLockouts()
+	path := filepath.Join(n.options.Dir, "bans.jsonl")
+	for _, left := range []int{1, 0} {
+		n.Kill()
+		loseLastLine(t, path)
+		n.expectRefusal("delete bans.jsonl.witness, and the first line")
+		_, entries, _ := bytes.Cut(readFile(t, path), []byte("\n"))
+		testutil.Must(t, os.WriteFile(path, entries, 0o600))
+		testutil.Must(t, os.Remove(path+".witness"))
+
+		listed := n.start().expect(0, []string{"bans", "list", "--json"})
+		if got := strings.Count(listed, `"kind"`); got != left {
+			t.Errorf("want %d bans: %s", left, listed)
+		}
 	}
 }
 
