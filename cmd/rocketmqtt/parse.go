@@ -33,7 +33,7 @@ const helpExamples = `
 Examples:
   rocketmqtt serve                        Run a broker for this machine only.
   rocketmqtt pub -t hello -m world -r     Publish a retained message.
-  rocketmqtt sub -t '#' -v                Print all messages.
+  rocketmqtt sub -t "#" -v                Print all messages.
   sudo rocketmqtt init                    Secure the service for a network.
   sudo rocketmqtt status                  Check the service's health.
 

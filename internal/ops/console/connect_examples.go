@@ -73,7 +73,7 @@ func lineIf(condition bool, format string, args ...any) string {
 }
 
 func (s *clientSettings) shell() string {
-	word := termtext.ShellWord
+	word := termtext.POSIXWord
 	options := fmt.Sprintf("-h %s -p %d", word(s.Host), s.Port) +
 		lineIf(s.hasTLS(), " --cafile %s", certs.InitCAFile) + lineIf(s.NeedsCertificate,
 		" --cert client.crt --key client.key") + " \\\n " +

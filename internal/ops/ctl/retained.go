@@ -73,7 +73,7 @@ type retainedClear struct {
 // Help returns the text that is printed after the usage line.
 func (*retainedClear) Help() string {
 	return "Counts the messages first, and clears nothing if their number changes in the meantime. " +
-		"Subscribers receive an empty message for each topic. Example: rocketmqtt retained clear 'fleet/7/#'"
+		"Subscribers receive an empty message for each topic. Example: rocketmqtt retained clear \"fleet/7/#\""
 }
 
 // Execute implements Command.

@@ -33,8 +33,8 @@ func openJournal(dir, id string, reset bool) (*journal, error) {
 	}
 	// the ID comes from the file, so it is not a safe file name
 	name := sha256.Sum256([]byte(id))
-	f, err := os.OpenFile(filepath.Join(dir, hex.EncodeToString(name[:16])), os.O_RDWR|os.O_CREATE|os.O_APPEND,
-		0o600) //nolint:gosec // see above
+	path := filepath.Join(dir, hex.EncodeToString(name[:16]))
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600) //nolint:gosec // see above
 	if err != nil {
 		return nil, err
 	}
@@ -42,8 +42,9 @@ func openJournal(dir, id string, reset bool) (*journal, error) {
 	if !reset {
 		b, err = io.ReadAll(f)
 	}
-	if err == nil { // drop a torn entry
-		err = f.Truncate(int64(len(b) - len(b)%journalEntrySize))
+	if err == nil {
+		// Drop a torn entry. Windows does not let a handle with O_APPEND truncate its file.
+		err = os.Truncate(path, int64(len(b) - len(b)%journalEntrySize))
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

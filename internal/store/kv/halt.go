@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -139,12 +140,19 @@ func (f *haltingFS) OpenDir(name string) (vfs.File, error) {
 	return f.file(name, func() (vfs.File, error) { return openDir(f.FS, name) })
 }
 
+// MayLink reports whether checkpoints may consist of hard links. Windows may refuse to delete any
+// link to a file that is open, so one checkpoint would be in the way of the next.
+const MayLink = runtime.GOOS != "windows"
+
 // Link implements vfs.FS.
 func (f *haltingFS) Link(oldname, newname string) error {
 	// Pebble adopts a new table by linking it and removing the original. A rename has the same
 	// effect, and needs no copy on a file system without hard links.
 	if f.PathBase(oldname) == newTableName {
 		return f.Rename(oldname, newname)
+	}
+	if !MayLink {
+		return errors.ErrUnsupported // Pebble copies the file
 	}
 	err := f.change(newname, func() error { return f.FS.Link(oldname, newname) })
 	if errors.Is(err, fs.ErrPermission) {

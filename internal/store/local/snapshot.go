@@ -119,7 +119,7 @@ func (s *Store) checkpointView(to string) error {
 	if err != nil {
 		return err
 	}
-	if canLink {
+	if canLink && kv.MayLink {
 		return s.view.db.Checkpoint(to)
 	}
 	err = s.ledger.Write(space.Optional, int64(s.view.db.Metrics().DiskSpaceUsage()), func() error { return s.view.db.Checkpoint(to) })
