@@ -140,6 +140,8 @@ type backlog struct {
 	mu    sync.Mutex // acquired before conn.mu
 	queue queue
 	size  atomic.Int64 // copy of queue.size that can be read without mu
+
+	corked atomic.Bool // all output is queued, because the writer is about to call writeBacklog
 }
 
 // maxBacklog limits the size of a backlog. A peer reaches it only by triggering responses, such as
@@ -156,7 +158,7 @@ func (s *sock) writeOrBuffer(b []byte) error {
 	l := s.backlog
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.queue.size == 0 {
+	if l.queue.size == 0 && !l.corked.Load() {
 		n, err := s.writeAttached([][]byte{b})
 		b = b[n:]
 		if err != nil || len(b) == 0 {

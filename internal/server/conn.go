@@ -45,6 +45,8 @@ type conn struct {
 	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.
 	overLimit bool
 
+	smallRecords bool // see maxSmallWrite; constant after the TLS handshake
+
 	readiness atomic.Uint32
 	parked    atomic.Uint32 // a laneID; a goroutine that resets it becomes the reader
 	opening   atomic.Bool   // the connection counts against listener.opening

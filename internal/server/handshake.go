@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -52,7 +53,9 @@ func recordingHello(config *tls.Config) *tls.Config {
 				hello.config = chosen
 			}
 		}
-		info.Conn.(*sock).handshake.hello = hello
+		s := info.Conn.(*sock)
+		s.handshake.hello = hello
+		s.c.smallRecords = slices.Contains(info.Extensions, extensionMaxFragmentLength)
 		return chosen, err
 	}
 	return recording

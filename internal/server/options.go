@@ -50,7 +50,7 @@ type Options struct {
 	IsolateUsers bool
 	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
 	FlushTimeout time.Duration
-	// WebSocketPing is how long the server may be silent on a WebSocket that may have come through
+	// WebSocketPing is how long both sides may be silent on a WebSocket that may have come through
 	// a proxy, before it sends a ping frame [no pings].
 	WebSocketPing time.Duration
 

@@ -36,13 +36,21 @@ func isPahoJava(h http.Header) bool {
 	return err == nil && pahoJavaKey.Match(key)
 }
 
-// pingIfIdle makes the writer send a ping if nothing has been written for Options.WebSocketPing.
-// The scanner calls it, and must not write itself, because a write may block.
+// pingIfIdle makes the writer send a ping if both directions have been idle for
+// Options.WebSocketPing. The scanner calls it, and must not write itself, because that may block.
 func (c *conn) pingIfIdle(now uint32) {
 	w, ok := c.stream.(*wsStream)
 	if !ok || !w.pings || since(now, c.sock.wrote.Load()) < c.s.limits.ping {
 		return
 	}
+
+	// Paho for Python writes its pong even into the middle of a frame, which corrupts an upload. A
+	// client whose packets are waiting to be handled may be in the middle of one too.
+	received := c.lastPacketAt.Load()
+	if received == 0 || since(now, received) < c.s.limits.ping || c.partialAt.Load() != 0 {
+		return
+	}
+
 	if c.outputSince.Load() == 0 && !c.writeFailed.Load() {
 		w.pingDue.Store(true)
 		c.wantWriter()

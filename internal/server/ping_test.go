@@ -85,15 +85,28 @@ func TestPongsDoNotExtendKeepAlive(t *testing.T) {
 }
 
 func TestPingIsDueOnlyAfterSilence(t *testing.T) {
-	const wrote, interval = 100, 10
-	for now, want := range map[uint32]bool{wrote: false, wrote + interval - 1: false, wrote + interval: true} {
+	const now, interval = 100, 10
+	const idle = now - interval
+	for name, tt := range map[string]struct {
+		wrote, received, partial uint32
+		want                     bool
+	}{
+		"both directions idle": {wrote: idle, received: idle, want: true},
+		"just written":         {wrote: now, received: idle},
+		"recent output":        {wrote: idle + 1, received: idle},
+		"recent input":         {wrote: idle, received: idle + 1},
+		"within a packet":      {wrote: idle, received: idle, partial: idle},
+		"throttled":            {wrote: idle},
+	} {
 		w := &wsStream{pings: true}
 		// With writerBusy, the connection starts no writer, which would need a socket.
 		c := &conn{s: &Server{limits: limits{ping: interval}}, stream: w, writer: writerBusy}
-		c.sock.wrote.Store(wrote)
+		c.sock.wrote.Store(tt.wrote)
+		c.lastPacketAt.Store(tt.received)
+		c.partialAt.Store(tt.partial)
 		c.pingIfIdle(now)
-		if w.pingDue.Load() != want {
-			t.Errorf("at tick %d, a ping is due: %t", now, !want)
+		if w.pingDue.Load() != tt.want {
+			t.Errorf("%s: a ping is due: %t", name, !tt.want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -147,10 +148,7 @@ func (h *clientHello) certificateFields() []any {
 	if chain == nil {
 		return nil
 	}
-	names := slices.Clone(chain[0].DNSNames)
-	for _, ip := range chain[0].IPAddresses {
-		names = append(names, ip.String())
-	}
+	names := certs.Hosts(chain[0])
 	if names == nil {
 		names = []string{chain[0].Subject.CommonName}
 	}

@@ -32,6 +32,17 @@ const (
 	lowMemoryHighWater = 4 << 10
 )
 
+// A device with a small buffer asks for small TLS records with max_fragment_length (RFC 6066), and
+// disconnects if a record does not fit. crypto/tls neither honors that extension nor reveals its
+// value, but it never joins two writes into one record.
+//
+// The presence of record_size_limit (RFC 8449) means nothing, because browsers send it too.
+const (
+	extensionMaxFragmentLength = 1
+	// maxSmallWrite is the least that a client can ask for, minus a WebSocket frame header.
+	maxSmallWrite = 512 - 4
+)
+
 // Send implements session.Conn.
 func (c *conn) Send(b []byte) { c.send(b, nil, 1, false) }
 
@@ -221,7 +232,7 @@ func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
 	case c.sock.backlog != nil:
 		err = c.sock.writeBacklog()
 		if err == nil && c.sock.backlog.isEmpty() {
-			n, err = c.writeStream(op.bufs, maxEncoded)
+			n, err = c.writeEncoded(op.bufs)
 		}
 	case len(op.bufs) > 0:
 		n, err = c.sock.writeAttached(op.bufs)
@@ -230,16 +241,37 @@ func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
 	return n, socketFull, err
 }
 
+// writeEncoded writes to an attached socket that carries TLS or WebSocket.
+func (c *conn) writeEncoded(bufs [][]byte) (int, error) {
+	if !c.smallRecords {
+		return c.writeStream(bufs, maxEncoded)
+	}
+
+	// The records are collected, because each would otherwise cost a system call and a TCP segment.
+	c.sock.backlog.corked.Store(true)
+	n, err := c.writeStream(bufs, maxEncoded)
+	c.sock.backlog.corked.Store(false)
+	return n, cmp.Or(err, c.sock.writeBacklog())
+}
+
 // writeStream writes up to limit bytes of bufs.
 func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
 	if err := c.writeDuePing(); err != nil {
 		return 0, err
 	}
+
+	maxWrite := limit
+	if c.smallRecords {
+		maxWrite = maxSmallWrite
+	}
 	for _, b := range bufs {
-		n, err := c.stream.Write(b[:min(len(b), limit-written)])
-		written += n
-		if err != nil || written == limit {
-			return written, err
+		for len(b) > 0 {
+			n, err := c.stream.Write(b[:min(len(b), maxWrite, limit-written)])
+			written += n
+			if err != nil || written == limit {
+				return written, err
+			}
+			b = b[n:]
 		}
 	}
 	return written, nil
