@@ -83,6 +83,9 @@ func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
 			t.retain = false
 		case code == mqtt.QoSNotSupported && t.maxQoS > 0:
 			t.maxQoS = 0 // the will has QoS 1
+		case code == mqtt.NotAuthorized && d.config.Notifications == NotifyBoth:
+			return nil, fmt.Errorf("%w (if the credentials are right, allow the bridge's will on %s there, or set notifications=local)",
+				err, d.config.NotificationTopic)
 		default:
 			return nil, err
 		}

@@ -6,6 +6,10 @@ const aclTemplate = `# Written by rocketmqtt init. Whatever no line allows is de
 # Every user has its own branch. %%u stands for the user name.
 pattern readwrite devices/%%u/#
 
+# A bridge reports here whether it is connected, and is refused without this line. %%c stands for
+# the client ID, which stays with its user while it has a session (docs/guides/bridges.md).
+pattern write $SYS/broker/connection/%%c/state
+
 # A member of a shared subscription group takes messages away from the others, so joining needs
 # permission. To admit a worker, add lines like these at the end of this file:
 #   user worker
