@@ -35,6 +35,16 @@ type setupDescription struct {
 	ConsolePassword string `json:"consolePassword,omitempty"`
 }
 
+// host returns the host to enter in a client, which cannot connect to a wildcard.
+func (d *setupDescription) host() string {
+	for _, host := range d.Hosts {
+		if !strings.HasPrefix(host, "*") {
+			return host
+		}
+	}
+	return strings.Replace(d.Hosts[0], "*", "NAME", 1)
+}
+
 // describe loads the configuration as the broker will, because variables can override the file.
 func (c *initCommand) describe() (*setupDescription, error) {
 	cfg, _, err := c.source(c.Conf).load()
@@ -49,7 +59,7 @@ func (c *initCommand) describe() (*setupDescription, error) {
 		if port == config.Off {
 			return ""
 		}
-		return scheme + "://" + net.JoinHostPort(d.Hosts[0], port.String())
+		return scheme + "://" + net.JoinHostPort(d.host(), port.String())
 	}
 	d.Port, d.PlainPort = max(int(cfg.Listeners.TLS.Port), 0), max(int(cfg.Listeners.TCP.Port), 0)
 	d.WebSocket, d.Console = url("wss", cfg.Listeners.WSS.Port), url("https", cfg.Console.Port)
@@ -105,7 +115,7 @@ func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) stri
 	}
 	return text + fmt.Sprintf("\nNext, start the broker:\n  %s\nThen send a message, and enroll a device:\n"+
 		"  rocketmqtt pub -h %s -p %d --cafile %s -u %s -P %s -t hello -m world\n  %s\n",
-		start, termtext.ShellWord(d.Hosts[0]), d.Port, termtext.ShellWord(d.CAFile), termtext.ShellWord(d.User), d.Password, enroll)
+		start, termtext.ShellWord(d.host()), d.Port, termtext.ShellWord(d.CAFile), termtext.ShellWord(d.User), d.Password, enroll)
 }
 
 // isInContainer looks for the files that Docker and Podman create.
@@ -129,7 +139,7 @@ func (d *setupDescription) formatClients() string {
 		}
 	}
 	b.WriteString("Enter this in an MQTT client:\n")
-	row("Host", d.Hosts[0])
+	row("Host", d.host())
 	if d.Port != 0 {
 		row("Port", strconv.Itoa(d.Port)+", with TLS")
 	}

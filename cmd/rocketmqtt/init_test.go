@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -164,5 +166,38 @@ func TestInitChangesNothingIfItFails(t *testing.T) {
 		if after := contents(t, m.conf); after != before {
 			t.Errorf("%s: the directory now holds:\n%s", tt.want, after)
 		}
+	}
+}
+
+func TestInitPrintsHostThatClientsCanUse(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	const name = "xn--bcher-kva.example"
+	m.expect("init --host *.example.com --host Bücher.example.", exitOK,
+		"Host        "+name, "wss://"+name, "https://"+name, "pub -h "+name, "*.example.com, "+name)
+	m.expect("init --host bücher.example", exitOK, "already set up", "Host        "+name)
+}
+
+// The init of version 0.6 did not list addresses as names.
+func TestRenewRepairsAddresses(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.expect("init", exitOK)
+	conf := m.home + "/conf"
+	m.write(conf+"/service.conf", noPorts+"enableTlsServer=true\nmqttTlsPort=0\n")
+
+	ca, err := tls.LoadX509KeyPair(conf+"/ca.crt", conf+"/ca.key")
+	testutil.Must(t, err)
+	old, err := certs.ReadCertificate(conf + "/mqtt.crt")
+	testutil.Must(t, err)
+	old.DNSNames = []string{"localhost"}
+	old.Raw, err = x509.CreateCertificate(rand.Reader, old, ca.Leaf, old.PublicKey, ca.PrivateKey)
+	testutil.Must(t, err)
+	m.write(conf+"/mqtt.crt", string(certs.EncodeCertificate(old)))
+
+	m.expect("doctor --conf conf", exitOK, "BearSSL", "rocketmqtt init --renew --conf ")
+	m.expect("init --renew", exitOK)
+	if out := m.expect("doctor --conf conf", exitOK); strings.Contains(out, "BearSSL") {
+		t.Errorf("after the renewal:\n%s", out)
 	}
 }

@@ -104,19 +104,20 @@ func Generate(o Options) (*Result, error) {
 }
 
 // issue returns the file of a new certificate. If key is nil, the file of a new key precedes it.
-func issue(ca *certs.CA, key crypto.Signer, hosts []string, now time.Time) (files []File, err error) {
+func issue(ca *certs.CA, key crypto.PublicKey, hosts []string, now time.Time) (files []File, err error) {
 	if key == nil {
-		key, err = certs.NewServerKey()
+		private, err := certs.NewServerKey()
 		if err != nil {
 			return nil, err
 		}
-		text, err := certs.EncodeKey(key)
+		text, err := certs.EncodeKey(private)
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, File{KeyFile, text, Broker})
+		key = private.Public()
 	}
-	cert, err := ca.Issue(key.Public(), hosts, now)
+	cert, err := ca.Issue(key, hosts, now)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +132,8 @@ func Renew(dir, caKeyPath string, hosts []string, now time.Time) ([]File, error)
 		return nil, err
 	}
 	certPath, keyPath := filepath.Join(dir, CertFile), filepath.Join(dir, KeyFile)
-	switch old, err := certs.ReadCertificate(certPath); {
+	old, err := certs.ReadCertificate(certPath)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, fmt.Errorf("%w; to start over, delete it and %s", err, keyPath)
@@ -141,13 +143,13 @@ func Renew(dir, caKeyPath string, hosts []string, now time.Time) ([]File, error)
 		hosts = Merge(certs.Hosts(old), hosts)
 	}
 
-	var key crypto.Signer
+	var key crypto.PublicKey
 	if _, err := os.Lstat(keyPath); !errors.Is(err, fs.ErrNotExist) {
-		current, err := loadPair(certPath, keyPath)
-		if err != nil {
+		// The old certificate has the public key, so an encrypted key needs no passphrase.
+		if _, err := loadPair(certPath, keyPath); old == nil || (err != nil && !errors.Is(err, certs.ErrEncrypted)) {
 			return nil, fmt.Errorf("%w; to get a new key, delete %s", err, keyPath)
 		}
-		key = current.Key
+		key = old.PublicKey
 	}
 	return issue(ca, key, hosts, now)
 }

@@ -41,6 +41,10 @@ func verify(t *testing.T, dir string, now time.Time, hosts ...string) *x509.Cert
 	if got := certs.Hosts(leaf); got[0] != hosts[0] || len(got) != len(hosts) {
 		t.Errorf("hosts %q, want %q", got, hosts)
 	}
+	names := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return strings.Contains(host, ":") })
+	if !slices.Equal(leaf.DNSNames, names) {
+		t.Errorf("DNS names %q, want %q", leaf.DNSNames, names)
+	}
 	for _, host := range hosts {
 		_, err := leaf.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, CurrentTime: now.Add(-14 * time.Hour)})
 		testutil.Must(t, err)
@@ -103,6 +107,15 @@ func TestGenerateAndRenew(t *testing.T) {
 		t.Error("a renewal has replaced the key")
 	}
 
+	// An encrypted key is kept without being opened.
+	key, err := os.ReadFile(filepath.Join(dir, KeyFile))
+	testutil.Must(t, err)
+	write(t, dir, []File{{Name: KeyFile, Content: bytes.ReplaceAll(key, []byte("PRIVATE KEY"), []byte("ENCRYPTED PRIVATE KEY"))}})
+	later = later.Add(900 * day)
+	testutil.Must(t, renew(later))
+	write(t, dir, []File{{Name: KeyFile, Content: key}})
+	verify(t, dir, later, "192.0.2.7", "pi", "new.example", "::1")
+
 	testutil.Must(t, os.Remove(filepath.Join(dir, KeyFile)))
 	later = now.Add(19 * 365 * day)
 	testutil.Must(t, renew(later))
@@ -124,10 +137,31 @@ func TestParseHost(t *testing.T) {
 	for text, want := range map[string]string{
 		"MQTT.Example.com.": "mqtt.example.com", "my_pi": "my_pi", "3f2a9c": "3f2a9c", "*.lan": "*.lan", "[2001:DB8::1]": "2001:db8::1",
 		"::ffff:10.0.0.1": "10.0.0.1", " 10.0.0.1": "10.0.0.1",
-		"": "", "0.0.0.0": "", "10.0.0.256": "", "10.0.0.1:8883": "", "mqtts://pi": "", "a..b": "", "a b": "", "bücher.de": "", "*": "",
+		"BÜCHER.de.": "xn--bcher-kva.de", "bu\u0308cher.de": "xn--bcher-kva.de", "XN--bcher-kva.de": "xn--bcher-kva.de",
+		"*.bücher.de": "*.xn--bcher-kva.de", "faß.de": "xn--fa-hia.de", "例え。jp": "xn--r8jz45g.jp", "１０.０.０.１": "10.0.0.1",
+		"fe80::1%eth0": "fe80::1", "10.0.0.1.": "10.0.0.1",
 	} {
-		if got, err := ParseHost(text); got != want || (err == nil) != (want != "") {
+		if got, err := ParseHost(text); got != want || err != nil {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+
+	for cause, texts := range map[string][]string{
+		"is empty":       {"", " "},
+		"all interfaces": {"0.0.0.0", "[::]"},
+		"valid IP":       {"10.0.0.256", "192.168.001.020", "10.1", "2001:db8:::1"},
+		"scheme or port": {"10.0.0.1:8883", "[::1]:8883", "mqtts://pi", "wss://pi:8884/mqtt", "bücher.de:8883"},
+		"parts of a URL": {"mqtts://app:secret@pi", "wss://pi/?token=secret"},
+		"path":           {"pi/mqtt", "10.0.0.1/24"},
+		"wildcard":       {"*", "a.*.lan", "mqtt*.lan"},
+		"a character":    {"a b", "a;b", "[pi]", "“pi”", "my–pi", "b\xfccher.de"},
+		"longer than":    {strings.Repeat("a.", 127) + "a"},
+		"label":          {"a..b", ".lan", "-a.lan", "pi.1", strings.Repeat("a", 64) + ".lan"},
+	} {
+		for _, text := range texts {
+			if got, err := ParseHost(text); err == nil || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "secret") {
+				t.Errorf("%q: got %q, %v; want an error with %q", text, got, err, cause)
+			}
 		}
 	}
 }

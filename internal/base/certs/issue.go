@@ -78,10 +78,15 @@ func (ca *CA) Issue(key crypto.PublicKey, hosts []string, now time.Time) (*x509.
 	if len(hosts[0]) <= maxCommonName {
 		template.Subject.CommonName = hosts[0]
 	}
+
 	for _, host := range hosts {
-		if ip := net.ParseIP(host); ip != nil {
+		ip := net.ParseIP(host)
+		if ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
+		}
+		// BearSSL and Mbed TLS 2 compare an address only with the DNS names. An IPv6 address is
+		// not a well-formed name, so strict clients could reject the whole certificate for it.
+		if ip == nil || ip.To4() != nil {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
@@ -98,11 +103,13 @@ func sign(template, issuer *x509.Certificate, key crypto.PublicKey, issuerKey cr
 }
 
 // Hosts returns the DNS names and IP addresses for which a certificate is valid. The common name
-// comes first if it is one of them.
+// comes first if it is one of them. An address that is also listed as a name appears once.
 func Hosts(c *x509.Certificate) []string {
 	hosts := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
-		hosts = append(hosts, ip.String())
+		address := ip.String()
+		hosts = slices.DeleteFunc(hosts, func(name string) bool { return name == address })
+		hosts = append(hosts, address)
 	}
 	if i := slices.Index(hosts, c.Subject.CommonName); i > 0 {
 		hosts = slices.Insert(slices.Delete(hosts, i, i+1), 0, c.Subject.CommonName)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,9 @@ func pairAdvice(err error) string {
 
 const encryptedPKCS8 = "ENCRYPTED PRIVATE KEY"
 
+// ErrEncrypted means that a key is encrypted, and that there is no passphrase for it.
+var ErrEncrypted = errors.New("is encrypted")
+
 // readKey returns the unencrypted key in PEM format.
 func (f *Files) readKey() ([]byte, error) {
 	key, err := readPEM(f.Key.Path)
@@ -62,7 +66,7 @@ func (f *Files) readKey() ([]byte, error) {
 
 func (f *Files) decryptKey(block *pem.Block) ([]byte, error) {
 	if f.Passphrase == nil {
-		return nil, fmt.Errorf("%s is encrypted: write an unencrypted copy with openssl pkey -in %[1]s -out FILE", f.Key.Path)
+		return nil, fmt.Errorf("%s %w: write an unencrypted copy with openssl pkey -in %[1]s -out FILE", f.Key.Path, ErrEncrypted)
 	}
 	passphrase, err := f.Passphrase()
 	if err != nil {
