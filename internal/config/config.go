@@ -85,7 +85,8 @@ type Predefined struct {
 type TLS struct {
 	Enabled           bool
 	CertFile          string // certificate chain in PEM format
-	KeyFile           string // unencrypted private key in PEM format
+	KeyFile           string // private key in PEM format
+	KeyPassword       string // used only if the key is encrypted
 	ClientCAFile      string // PEM; if empty, client certificates are not requested
 	CRLFile           string // revocation lists for client certificates
 	RSAKeyExchange    bool   // also offer cipher suites with RSA key exchange

@@ -81,7 +81,7 @@ func javaTable() []javaKey {
 		// the main branch loads this file from its class path
 		{ConnectConf, "sslServerCertFile", "", "mqtt.crt"},
 		{ConnectConf, "sslServerKeyFile", "", "mqtt.key"},
-		{ConnectConf, "sslServerKeyPassword", "", isIgnored},
+		{ConnectConf, "sslServerKeyPassword", "", ""},
 		{ConnectConf, "maxTransferCountOnMessageInDisk", "8", isIgnored},
 		{ConnectConf, "enableCoapConnect", "", isIgnored},
 		{ConnectConf, "coapPort", "", isIgnored},

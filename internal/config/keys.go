@@ -48,8 +48,11 @@ func listenKeys() []Key {
 		key(ConnectConf, "sslServerCertFile", "mqtt.crt", files(), func(c *Config) *string { return &c.TLS.CertFile },
 			"Server certificate chain in PEM format. A relative path is resolved against the conf directory.", java, reloadable),
 		key(ConnectConf, "sslServerKeyFile", "mqtt.key", files(), func(c *Config) *string { return &c.TLS.KeyFile },
-			"Private key of the server certificate, in unencrypted PEM format.", java,
-			differs("must not be encrypted"), reloadable),
+			"Private key of the server certificate, in PEM format.", java, reloadable),
+		key(ConnectConf, "sslServerKeyPassword", "", texts(), func(c *Config) *string { return &c.TLS.KeyPassword },
+			"Passphrase for the encrypted private keys of all listeners and the console.", java,
+			differs("convert a key with an obsolete cipher, such as PBE-SHA1-3DES, with openssl pkey -aes256"),
+			keepSpaces, secret, reloadable),
 		key(ConnectConf, "sslCaCertFile", "", files(), func(c *Config) *string { return &c.TLS.ClientCAFile },
 			"CAs that issue client certificates, in PEM format. If this is set, any certificate that a client presents is verified.",
 			java, reloadable),
@@ -94,7 +97,7 @@ func connectionKeys() []Key {
 			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
 		key(ConnectConf, "webSocketPing", "45s", durations(time.Second, time.Hour, true),
 			func(c *Config) *time.Duration { return &c.Connections.WebSocketPing },
-			"How long the broker may be silent on a WebSocket before it sends a ping frame, so that a proxy keeps the connection open. "+
+			"How long a WebSocket may be idle in both directions before the broker sends a ping frame, so that a proxy keeps it open. "+
 				"Clients that connect directly from the Internet get none. See docs/guides/listeners.md."),
 		key(ConnectConf, "maxPacketSizeInByte", "", sizeInts(1024, 1<<28-1),
 			func(c *Config) *int { return &c.Connections.MaxPacket },
@@ -438,7 +441,6 @@ func javaKeys() []Key {
 		"queueCacheSize", "pullBatchSize", "maxTransferCountOnMessageInDisk"))
 	add(ignored(ConnectConf, "nodes do not send events to each other", "rpcListenPort"))
 	add(ignored(ConnectConf, "there is no JVM", "exportJvmInfo"))
-	add(ignored(ConnectConf, "encrypted keys are not supported; decrypt the key once with openssl pkey", "sslServerKeyPassword"))
 	add(ignored(ConnectConf, "CoAP is not supported", "enableCoapConnect", "coapPort", "coapSessionTimeout"))
 	add(ignored(ConnectConf, "always enabled", "enableSharedSubscription", "enableSubscriptionIdentifier"))
 	add(ignored(ConnectConf, "controlled by enableMetaModule", "enableRetain"))

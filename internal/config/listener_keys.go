@@ -98,7 +98,7 @@ func tlsFields(s instance[Listener]) []Key {
 			"Server certificate chain in PEM format. Setting it enables TLS. The global TLS keys do not apply to this listener.",
 			reloadable),
 		field(s, "keyFile", "", files(), func(l *Listener) *string { return &l.TLS.KeyFile },
-			"Private key of the server certificate, in unencrypted PEM format.", reloadable),
+			"Private key of the server certificate, in PEM format. If it is encrypted, set sslServerKeyPassword.", reloadable),
 		field(s, "caFile", "", files(), func(l *Listener) *string { return &l.TLS.ClientCAFile },
 			"CAs that issue client certificates, in PEM format. Any certificate that a client presents is verified. "+
 				"Intermediate CAs in this file also complete the chain of certFile.", reloadable),

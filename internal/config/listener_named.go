@@ -164,6 +164,7 @@ func (l *loader) completeListenerAddress(one *Listener) {
 func (l *loader) completeListenerTLS(one *Listener) {
 	t := &one.TLS
 	t.Enabled = t.CertFile != ""
+	t.KeyPassword = l.config.TLS.KeyPassword
 	require := func(missing bool, want string, fields ...string) {
 		for _, field := range fields {
 			if key := one.Key(field); missing && l.isSet(key) && (field != "requireCertificate" || t.RequireClientCert) {

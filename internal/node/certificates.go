@@ -100,7 +100,7 @@ func LoadCertificates(c *config.Config) (all []certs.Chain, errs []error) {
 		}
 	}
 	if c.Console.Port != config.Off && c.Console.CertFile != "" {
-		if loaded, err := loadConsoleTLS(c); err != nil {
+		if loaded, err := loadConsoleTLS(c, c.TLS.KeyPassword); err != nil {
 			errs = append(errs, err)
 		} else {
 			all = append(all, certs.ServedChain(consoleCertificate(c), loaded))

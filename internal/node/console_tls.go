@@ -10,10 +10,11 @@ import (
 )
 
 // loadConsoleTLS loads the certificate of the console port. Every error is a *certs.Error.
-func loadConsoleTLS(c *config.Config) (*tls.Config, error) {
+func loadConsoleTLS(c *config.Config, keyPassword string) (*tls.Config, error) {
 	files := certs.Files{
-		Cert: consoleCertificate(c),
-		Key:  certs.Source{Name: "consoleKeyFile", Path: c.Console.KeyFile},
+		Cert:       consoleCertificate(c),
+		Key:        certs.Source{Name: "consoleKeyFile", Path: c.Console.KeyFile},
+		Passphrase: keyPassphrase(c.Console.KeyFile, keyPassword),
 	}
 	cert, err := files.KeyPair()
 	// No HTTP/2, because the port's limits assume one request per connection at a time.
@@ -27,7 +28,8 @@ func (n *Node) watchConsoleTLS() (*tls.Config, error) {
 		return nil, nil
 	}
 	var id *server.Identity
-	load := loader(func() (*tls.Config, error) { return loadConsoleTLS(c) }, func(next *tls.Config) {
+	// A reload can change the passphrase, but not the paths.
+	load := loader(func() (*tls.Config, error) { return loadConsoleTLS(c, n.latestConfig().TLS.KeyPassword) }, func(next *tls.Config) {
 		if id == nil {
 			id = server.NewIdentity(next)
 		} else if renewed, _ := id.Renew(next); renewed {

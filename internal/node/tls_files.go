@@ -54,6 +54,17 @@ func tlsFiles(l *config.Listener) *certs.Files {
 	return &certs.Files{
 		CAFile: source("caFile", l.TLS.ClientCAFile), CADir: source("caDir", l.TLS.ClientCADir),
 		Cert: source("certFile", l.TLS.CertFile), Key: source("keyFile", l.TLS.KeyFile),
+		Passphrase: keyPassphrase(l.TLS.KeyFile, l.TLS.KeyPassword),
+	}
+}
+
+// keyPassphrase returns the value of certs.Files.Passphrase for the server key at path.
+func keyPassphrase(path, password string) func() ([]byte, error) {
+	return func() ([]byte, error) {
+		if password == "" {
+			return nil, fmt.Errorf("%s %w: set sslServerKeyPassword, or decrypt it with openssl pkey", path, certs.ErrEncrypted)
+		}
+		return []byte(password), nil
 	}
 }
 

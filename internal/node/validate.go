@@ -60,7 +60,7 @@ func validate(c *config.Config) config.Validation {
 		v.checkConsoleUsers()
 	}
 	if c.Console.Port != config.Off && c.Console.CertFile != "" && c.Console.KeyFile != "" {
-		_, err := loadConsoleTLS(c)
+		_, err := loadConsoleTLS(c, c.TLS.KeyPassword)
 		if e, ok := errors.AsType[*certs.Error](err); ok {
 			v.check(e.Name, e.Err)
 		}

@@ -4,6 +4,7 @@ MQTTPORT: {acceptsOff: true}
 MQTTWSPORT: {acceptsOff: true}
 MQTTTLSPORT: {acceptsOff: true}
 MQTTWSSPORT: {acceptsOff: true}
+SSLSERVERKEYPASSWORD: {secret: always, variable: ROCKETMQTT_SSL_SERVER_KEY_PASSWORD}
 QUICPORT: {acceptsOff: true}
 MQTTPROXYPROTOCOLTRUSTEDIPS: {acceptsOff: true}
 MQTTWSPROXYPROTOCOLTRUSTEDIPS: {acceptsOff: true}
@@ -32,7 +33,6 @@ DEFAULTTOPIC: {acceptsOff: true}
 CLIENTRETRYTOPIC: {acceptsOff: true}
 CLIENTEVENTTOPIC: {acceptsOff: true}
 OTLPENDPOINT: {secret: query, variable: ROCKETMQTT_OTLP_ENDPOINT}
-SSLSERVERKEYPASSWORD: {secret: always, variable: ROCKETMQTT_SSL_SERVER_KEY_PASSWORD}
 LISTENERNAMEPORT: {acceptsOff: true}
 LISTENERNAMEPROXYPROTOCOLTRUSTEDIPS: {acceptsOff: true}
 LISTENERNAMEFORWARDEDFORTRUSTEDIPS: {acceptsOff: true}
