@@ -176,6 +176,10 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 	if errors.Is(err, mosquittodb.ErrIncomplete) {
 		err = fmt.Errorf("%w\nstop mosquitto, and use the file that it then writes; if there is no better file, pass --incomplete", err)
 	}
+
+	if err == nil {
+		err = exportfile.VerifyChecksum(rewound(file))
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -85,8 +85,11 @@ func (t *Transfer) ImportFrom(ctx context.Context, in io.Reader, o ImportOptions
 	}
 	defer f.Close() //nolint:errcheck // the contents are no longer needed
 	spool := &spoolWriter{file: f, budget: t.opts.WriteCopy}
-	if _, err := Verify(io.TeeReader(in, spool)); err != nil {
+	if err := exportfile.VerifyChecksum(io.TeeReader(in, spool)); err != nil {
 		return nil, cmp.Or(spool.err, err)
+	}
+	if _, err := Verify(io.NewSectionReader(f, 0, math.MaxInt64)); err != nil {
+		return nil, err
 	}
 	return t.Import(ctx, f, o)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -85,6 +86,24 @@ func TestDamageIsDetected(t *testing.T) {
 			if _, err := rewrite(damaged); !errors.Is(err, exportfile.ErrInvalid) {
 				t.Fatalf("damage at byte %d: %v", i, err)
 			}
+			if err := exportfile.VerifyChecksum(bytes.NewReader(damaged)); !errors.Is(err, exportfile.ErrInvalid) {
+				t.Fatalf("the checksum with damage at byte %d: %v", i, err)
+			}
+		}
+	}
+}
+
+func TestChecksumNeedsLittleMemory(t *testing.T) {
+	valid := seal(`{"retained":{"topic":"a","payload":"` + strings.Repeat("A", 8<<20) + `"}}`)
+	zeroed := bytes.Clone(valid)
+	clear(zeroed[100:])
+	for i, file := range [][]byte{valid, zeroed, valid[:7<<20], bytes.Replace(valid, []byte("A"), []byte("B"), 1)} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		err := exportfile.VerifyChecksum(bytes.NewReader(file))
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; (err == nil) != (i == 0) || used > 1<<20 {
+			t.Errorf("file %d took %d bytes: %v", i, used, err)
 		}
 	}
 }
@@ -146,6 +165,7 @@ func FuzzReader(f *testing.F) {
 			if err != nil {
 				continue
 			}
+			testutil.Must(t, exportfile.VerifyChecksum(bytes.NewReader(file)))
 			if twice, err := rewrite(once); err != nil || !bytes.Equal(once, twice) {
 				t.Fatalf("%v\n%s\n%s", err, once, twice)
 			}

@@ -17,8 +17,9 @@ import (
 
 // Limits on the length of a line. A record can hold MQTT's largest payload, 256 MiB, in Base64.
 const (
-	maxHeader = 4 << 10
-	maxRecord = 350 << 20
+	maxHeader  = 4 << 10
+	maxRecord  = 350 << 20
+	maxTrailer = 64 << 10
 )
 
 // ErrInvalid is wrapped by every error that is caused by the contents of a file.
@@ -44,7 +45,7 @@ type Reader struct {
 // NewReader reads the header.
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), sum: sha256.New()}
-	err := r.readLine(maxHeader)
+	err := r.readLine(maxHeader, maxHeader)
 	switch change := textfile.DescribeChange(r.line); {
 	case err != nil && !errors.Is(err, ErrInvalid):
 		return nil, err
@@ -68,15 +69,51 @@ func NewReader(in io.Reader) (*Reader, error) {
 	return r, nil
 }
 
-func (r *Reader) readLine(limit int) error {
+// VerifyChecksum reads a whole file in constant memory, without validating its records. It comes
+// before any use of Next, because damage can look like one huge record, which Next would load.
+func VerifyChecksum(in io.Reader) error {
+	r, err := NewReader(in)
+	if err != nil {
+		return err
+	}
+	for {
+		if err := r.readLine(maxRecord, maxTrailer); err != nil {
+			return err
+		}
+
+		// Decoding is slow, so it is limited to the lines that may be the trailer.
+		_, err := r.in.Peek(1)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if isLast := err != nil; isLast || bytes.HasPrefix(r.line, []byte(`{"end"`)) {
+			var rec Record
+			if json.Unmarshal(r.line, &rec) == nil && rec.End != nil {
+				if err := r.checkEnd(rec.End); !errors.Is(err, io.EOF) {
+					return err
+				}
+				return nil
+			}
+		}
+		r.sum.Write(r.line)
+	}
+}
+
+// readLine sets r.line to the next line. Of a line that is longer than keep, only the end may
+// remain, and the rest has then been added to the checksum.
+func (r *Reader) readLine(limit int64, keep int) error {
 	r.line = r.line[:0]
 	r.number++
-	for {
+	for start := r.offset; ; {
+		if len(r.line) > keep {
+			r.sum.Write(r.line)
+			r.line = r.line[:0]
+		}
 		part, err := r.in.ReadSlice('\n')
 		r.line = append(r.line, part...)
 		r.offset += int64(len(part))
 		switch {
-		case len(r.line) > limit:
+		case r.offset-start > limit:
 			return invalid("line %d is longer than %d bytes", r.number, limit)
 		case errors.Is(err, io.EOF):
 			return invalid("the file is truncated at line %d, or has lost its final line feed; export or copy it again", r.number)
@@ -88,7 +125,7 @@ func (r *Reader) readLine(limit int) error {
 
 // Next returns the next record, or io.EOF once it has verified the trailer.
 func (r *Reader) Next() (*Record, error) {
-	if err := r.readLine(maxRecord); err != nil {
+	if err := r.readLine(maxRecord, maxRecord); err != nil {
 		return nil, err
 	}
 	rec := new(Record)
