@@ -26,6 +26,10 @@ type operation struct {
 	// timeout replaces writeTimeout for a slow handler. For DELETE, it defaults to actionTimeout.
 	timeout time.Duration
 
+	// filters lists the optional parameters that narrow a deletion, in groups. An empty value is
+	// probably an unset variable, so it is refused unless another parameter of its group is set.
+	filters [][]string
+
 	// The limits of a JSON body, which default to defaultBody and maxBody.
 	body     bodyLimit
 	maxBytes int64
@@ -50,7 +54,7 @@ func (api *API) newOperation(o operation) huma.Operation {
 		Description: fmt.Sprintf("Requires the %s role.", strings.Join(roles, " or ")),
 		Extensions:  map[string]any{"x-roles": roles},
 		Security:    []map[string][]string{{"basic": {}}},
-		Middlewares: huma.Middlewares{requireRight(o.right), readPlusSigns},
+		Middlewares: huma.Middlewares{requireRight(o.right), o.checkQuery, readPlusSigns},
 		Responses:   map[string]*huma.Response{"200": {Description: "OK"}},
 	}
 	api.applyScope(&op, o.scope)

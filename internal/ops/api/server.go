@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,7 +32,8 @@ import (
 )
 
 const (
-	maxHeaderBytes  = 16 << 10
+	maxSocketHeaderBytes = 1 << 20 // room for any name that a device can choose
+
 	headerTimeout   = 5 * time.Second
 	loginGrace      = 2 * time.Second // until then, a new connection does not evict an earlier one
 	readTimeout     = 30 * time.Second
@@ -39,6 +41,15 @@ const (
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = time.Second // grace period for requests in flight
 )
+
+// maxHeaderBytes returns the port's limit. A page's cursor can be a long name, but headers are read
+// before the login and can take ten times their size, so a small broker has to allow less.
+func maxHeaderBytes() int {
+	if debug.SetMemoryLimit(-1) < 128<<20 {
+		return 48 << 10 // the longest client ID in a CONNECT, with every byte escaped
+	}
+	return 88 << 10 // the longest topic in Base64
+}
 
 // SocketUser is the name of every caller on the Unix socket.
 const SocketUser = "command"
@@ -70,7 +81,7 @@ func NewServer(access *AccessControl, first http.Handler, log slog.Handler) *Ser
 	serving := func(h http.Handler) *http.Server {
 		return &http.Server{
 			Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
-			MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(log, slog.LevelDebug),
+			MaxHeaderBytes: maxHeaderBytes(), ErrorLog: slog.NewLogLogger(log, slog.LevelDebug),
 		}
 	}
 	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,6 +98,8 @@ func NewServer(access *AccessControl, first http.Handler, log slog.Handler) *Ser
 		listen.Authenticated(r.Context())
 		current.ServeHTTP(w, r.WithContext(operator.WithCaller(r.Context(), who)))
 	}))
+	s.socket.MaxHeaderBytes = maxSocketHeaderBytes
+
 	maxConns := descriptors.Current().HTTP
 	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, maxConns), listen.LimitHTTP(s.socket, maxConns)
 	return s

@@ -11,6 +11,7 @@ import (
 // SessionsBody is the request to delete selected sessions.
 type SessionsBody struct {
 	Sessions []admin.SelectedSession `json:"sessions" maxItems:"1000" doc:"Sessions from one page of GET /sessions, unchanged."`
+	Next     string                  `json:"next,omitempty" doc:"Ignored, so that the whole page can be sent."`
 }
 
 // sessionRoutes registers the routes that delete many sessions.
@@ -19,6 +20,7 @@ func (api *API) sessionRoutes() {
 		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/sessions",
 		summary: "Select the persistent sessions to delete, without those of bridges and webhooks",
+		filters: [][]string{{"search"}, {"user"}, {"subscription"}, {"offline"}},
 		errors:  causes{invalid: badFilter, unavailable: storeDown},
 	}, func(_ context.Context, in *admin.SessionQuery) (*admin.SessionSelection, error) {
 		return api.admin.SelectSessions(in)

@@ -2,9 +2,7 @@ package api
 
 import (
 	"context"
-	"errors"
 	"net/http"
-	"net/url"
 	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -39,14 +37,6 @@ type UserNames struct {
 
 type usersQuery struct {
 	Usernames []string `query:"username,explode" required:"true" doc:"The user name. Repeat the parameter for several users."`
-}
-
-// Resolve implements huma.Resolver. huma skips a malformed parameter, which would spare its user.
-func (*usersQuery) Resolve(ctx huma.Context) []error {
-	if _, err := url.ParseQuery(ctx.URL().RawQuery); err != nil {
-		return []error{errors.New("the query is malformed; write a percent sign as %25, and a semicolon as %3B")}
-	}
-	return nil
 }
 
 func (api *API) userRoutes() {
