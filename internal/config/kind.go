@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
@@ -184,14 +185,8 @@ func isHostName(s string) bool {
 
 // prefixes parses a list of IP addresses and networks.
 func prefixes() kind[[]netip.Prefix] {
-	one := func(s string) (netip.Prefix, error) {
-		if a, err := netip.ParseAddr(s); err == nil {
-			return netip.PrefixFrom(a, a.BitLen()), nil
-		}
-		return netip.ParsePrefix(s)
-	}
 	texts := list(", ;", "comma-separated IP addresses or networks such as 10.0.0.0/8", func(s string) error {
-		_, err := one(s)
+		_, err := ban.ParseNetwork(s)
 		return err
 	})
 	return kind[[]netip.Prefix]{
@@ -199,8 +194,8 @@ func prefixes() kind[[]netip.Prefix] {
 		parse: func(s string) (all []netip.Prefix, err error) {
 			v, err := texts.parse(s)
 			for _, s := range v {
-				p, _ := one(s) // already validated
-				all = append(all, p.Masked())
+				p, _ := ban.ParseNetwork(s) // already validated
+				all = append(all, p)
 			}
 			return all, err
 		},

@@ -79,10 +79,17 @@ func ParseNetwork(s string) (netip.Prefix, error) {
 		return addr.Prefix(addr.BitLen())
 	}
 	network, err := netip.ParsePrefix(s)
-	if mappedBits := 96; err == nil && network.Addr().Is4In6() && network.Bits() >= mappedBits {
-		network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedBits)
+	if err != nil || !network.Addr().Is4In6() {
+		return network.Masked(), err
 	}
-	return network.Masked(), err
+
+	// A short length counts the bits of the IPv4 address. As IPv6, ::ffff:10.0.0.0/8 would be ::/8.
+	const mappedBits = 96
+	bits := network.Bits()
+	if bits >= mappedBits {
+		bits -= mappedBits
+	}
+	return network.Addr().Unmap().Prefix(bits)
 }
 
 // Compare orders keys by kind, then by value.

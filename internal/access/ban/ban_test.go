@@ -277,3 +277,11 @@ func TestJournalRecovers(t *testing.T) {
 		t.Errorf("%d bans after a restart, want only the second one", n.Count())
 	}
 }
+
+func TestMappedNetworks(t *testing.T) {
+	for length, want := range map[string]string{"8": "10.0.0.0/8", "104": "10.0.0.0/8", "32": "10.1.2.3/32", "64": ""} {
+		if got, err := ParseNetwork("::ffff:10.1.2.3/" + length); (err != nil) != (want == "") || (err == nil && got.String() != want) {
+			t.Errorf("/%s: got %v, %v", length, got, err)
+		}
+	}
+}
