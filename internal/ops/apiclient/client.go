@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -72,11 +73,15 @@ func Local(socket string) (c *Client) {
 	return newClient(&url.URL{Scheme: "http", Host: "localhost"}, &http.Transport{DialContext: dial})
 }
 
+// splitPassword matches a URL whose password has an unescaped /, ? or #. Such a URL can be valid,
+// but a part of the password is then its host or port, and would appear in DNS queries and errors.
+var splitPassword = regexp.MustCompile(`^\w+://[^/?#]*:.*[/?#].*@`)
+
 // Remote returns a client for the node at a console URL. If caFile is not empty, it replaces the
 // system's CAs. password is used if the URL has none.
 func Remote(console, caFile, password string) (*Client, error) {
 	base, err := url.Parse(strings.TrimSuffix(console, "/"))
-	if err != nil || (base.Scheme != "http" && base.Scheme != "https") || base.Host == "" {
+	if err != nil || (base.Scheme != "http" && base.Scheme != "https") || base.Host == "" || splitPassword.MatchString(console) {
 		// the URL is not quoted, because it may contain a password
 		return nil, errors.New("--console: want http://host:port or https://host; in a password, write special characters as %XX")
 	}

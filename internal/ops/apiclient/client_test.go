@@ -2,6 +2,7 @@ package apiclient
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -24,6 +25,17 @@ func TestInvalidTextIsFoundAnywhereInABody(t *testing.T) {
 			if got := hasInvalidText(reflect.ValueOf(body)); got != want {
 				t.Errorf("%q in %T: got %v", text, body, got)
 			}
+		}
+	}
+}
+
+func TestPasswordNeverBecomesTheHost(t *testing.T) {
+	for password, valid := range map[string]bool{
+		"4711/x": false, "4711?x": false, "#4711": false, "a@4711/x": false, "x/4711": false, "4711%2Fx": true, "a@4711": true,
+	} {
+		c, err := Remote("https://ann:"+password+"@mqtt.example/console", "", "")
+		if (err == nil) != valid || (valid && c.base.Host != "mqtt.example") || (!valid && strings.Contains(err.Error(), "4711")) {
+			t.Errorf("%s: %v", password, err)
 		}
 	}
 }
