@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"syscall"
 	"time"
 
@@ -23,12 +22,19 @@ import (
 // nodeFlags holds the flags that select a node.
 type nodeFlags struct {
 	source  `group:"node"`
-	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags, the one in ./data or the installed service."`
-	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
+	Console *string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags, the one in ./data or the installed service."`
+	CAFile  string  `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
+}
+
+func (n *nodeFlags) consoleURL() string {
+	if n.Console == nil {
+		return ""
+	}
+	return *n.Console
 }
 
 // isRemote reports whether the flags select a node by its console.
-func (n *nodeFlags) isRemote() bool { return n.Console != "" || n.CAFile != "" }
+func (n *nodeFlags) isRemote() bool { return n.consoleURL() != "" || n.CAFile != "" }
 
 // findLocalNode returns the configuration of the local node. A running node is found even if its
 // files have become invalid since it started. The result then holds only its data directory.
@@ -49,11 +55,15 @@ func (n *nodeFlags) findLocalNode(stderr io.Writer) (*config.Config, error) {
 // nil in the first case.
 func (n *nodeFlags) connect(p purpose, stderr io.Writer) (a *apiclient.Client, cfg *config.Config, err error) {
 	if n.isRemote() {
-		a, err := apiclient.Remote(n.Console, n.CAFile, os.Getenv(apiclient.PasswordVariable))
+		a, err := apiclient.Remote(n.consoleURL(), n.CAFile, os.Getenv(apiclient.PasswordVariable))
 		if err != nil {
 			return nil, nil, usageError("%w", err)
 		}
 		return a, nil, nil
+	}
+
+	if n.Console != nil { // probably an unset shell variable, but a script may rely on that
+		printError(stderr, errors.New("warning: --console is empty, so this command uses the local broker"))
 	}
 	if err := n.selectBroker(p, stderr); err != nil {
 		return nil, nil, err
@@ -123,7 +133,6 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	err = ctl.Run(ctx, c.command, &ctl.Env{
 		API: a, JSON: c.JSON, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Interactive: onTerminal(os.Stdin),
 		Terminal: onTerminal(stdout), ReadPassword: func() (string, error) { return readPassword(os.Stdin, stderr) },
-		OpenTerminal: terminalOpener(stderr),
 	})
 	var status ctl.ExitStatus
 	switch {
@@ -138,18 +147,6 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	printError(stderr, err)
 	return exitFailed
-}
-
-// terminalOpener returns the value for ctl.Env.OpenTerminal.
-func terminalOpener(stderr io.Writer) func() (io.ReadCloser, error) {
-	if !onTerminal(stderr) {
-		return nil
-	}
-	path := "/dev/tty"
-	if runtime.GOOS == "windows" {
-		path = "CONIN$"
-	}
-	return func() (io.ReadCloser, error) { return os.Open(path) }
 }
 
 func onTerminal(stream any) bool {

@@ -191,7 +191,7 @@ func (n *proxiedNode) declineReplacing() {
 	users.Set.File = "-"
 	n.expect("users add pump-8", 0, "1 created")
 	n.expect("users add pump-9", 0, "1 created")
-	e := &ctl.Env{API: a, Stdin: strings.NewReader("pump-8\npump-9\n"), Stdout: &out, Stderr: &out, Interactive: true}
+	e := &ctl.Env{API: a, Stdin: strings.NewReader("pump-8\npump-9\n"), Stdout: &out, Stderr: &out, Interactive: true, Terminal: true}
 	if err := ctl.Run(n.t.Context(), &users.Set, e); err == nil || !strings.Contains(out.String(), "2 existing users") {
 		n.t.Errorf("%v: %s", err, &out)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -51,6 +52,10 @@ type setUserPage struct {
 
 func (c *Console) confirmSetUser(r *http.Request) (page, error) {
 	name := r.FormValue("username")
+	if _, err := c.Admin.User(name); err != nil { // a pasted name often brings white space along
+		name = strings.TrimSpace(name)
+	}
+
 	revision := c.Admin.UserRevision(name)
 	if err := c.Admin.CheckUsers([]users.Change{{Name: name}}); err != nil {
 		return nil, err

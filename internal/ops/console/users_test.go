@@ -57,6 +57,19 @@ func TestUserFormsWorkOnce(t *testing.T) {
 	})
 }
 
+func TestOnlyNewNamesLoseTheirSpaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		b.post("/users/set?username=old+&revision="+url.QueryEscape(b.node.Admin().UserRevision("old ")), nil)
+		for typed, want := range map[string]string{" new\t": "new", "old ": "old "} {
+			action, err := url.Parse(b.formOn("/users/set?username=" + url.QueryEscape(typed)))
+			if err != nil || action.Query().Get("username") != want {
+				t.Errorf("%q: %v, %v", typed, action, err)
+			}
+		}
+	})
+}
+
 func TestProvisionerSeesOnlyUsers(t *testing.T) {
 	// The login check below covers the start page, and "/" only reports that a page is missing.
 	allowed := regexp.MustCompile(`^/(|\{\$\}|static/|login|logout|docs/.*|users|users/.*)$`)

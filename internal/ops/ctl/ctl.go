@@ -45,9 +45,6 @@ type Env struct {
 	// ReadPassword prompts for a password without echo, or reads it from Stdin. It must refuse an
 	// empty password, because the node would generate one instead.
 	ReadPassword func() (string, error)
-	// OpenTerminal opens the keyboard for a question, if Stdin is needed for data. It is nil unless
-	// Stderr is a terminal.
-	OpenTerminal func() (io.ReadCloser, error)
 
 	noted []string // see noteCoverage
 }

@@ -77,7 +77,7 @@ type usersDelete struct {
 
 // Execute implements Command.
 func (c *usersDelete) Execute(ctx context.Context, e *Env) error {
-	names, err := c.read(e)
+	names, err := c.read(ctx, e)
 	if err != nil {
 		return err
 	}

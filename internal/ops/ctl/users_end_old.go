@@ -58,15 +58,12 @@ func (c *usersEndOld) selectUsers(ctx context.Context, e *Env) (names []string, 
 		return nil, UsageError("specify either user names, --file or --all")
 	}
 	if !c.All {
-		return c.read(e)
+		return c.read(ctx, e)
 	}
-	err = eachPage(ctx, e, pages{path: "/users", field: "users", size: userPage}, func(page []object[admin.User]) error {
-		for _, u := range page {
-			if u.value.OldPasswordUntil != nil {
-				names = append(names, u.value.Username)
-			}
+	err = eachUser(ctx, e, func(u *admin.User) {
+		if u.OldPasswordUntil != nil {
+			names = append(names, u.Username)
 		}
-		return nil
 	})
 	return names, err
 }

@@ -1,84 +1,89 @@
 package ctl
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"io"
-	"regexp"
-	"strings"
-	"unicode/utf8"
+	"os"
+	"sync"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/userfile"
 )
 
 // userNames is embedded in the commands that take any number of user names.
 type userNames struct {
 	Names []string `arg:"" optional:"" name:"name" sep:"none" help:"User names."`
-	File  string   `short:"f" placeholder:"FILE" help:"Read the names from a file with one name per line, or from standard input with -."`
+	File  string   `short:"f" placeholder:"FILE" help:"Read the names from a file with one name per line or CSV with a header, or from standard input with -."`
 }
-
-const maxNamesBytes = 256 << 20
-
-// credentialLine matches a line of a password file, and the header of a table of passwords. Such
-// lines are valid names, and would put their secrets into the list of users and the audit log.
-var credentialLine = regexp.MustCompile(`(?i):(\$\w+|SCRAM-SHA-256)\$|[,;] *"?password(_hash)?"? *([,;:]|$)`)
 
 // read returns the distinct names, of which there is at least one. It checks all of them, so that a
 // bad name is found before the first batch is applied.
-func (n *userNames) read(e *Env) (names []string, err error) {
-	all, unit, fromFile := n.Names, "name", n.File != ""
-	if fromFile == (len(all) > 0) {
+func (n *userNames) read(ctx context.Context, e *Env) (names []string, err error) {
+	all := n.Names
+	if (n.File != "") == (len(all) > 0) {
 		return nil, UsageError("specify either user names or --file")
 	}
-	if fromFile {
-		all, err = n.readLines(e)
-		if err != nil {
-			return nil, err
-		}
-		unit = "line"
-	}
-	seen := map[string]bool{}
 	for i, name := range all {
-		switch err := admin.CheckUserName(name); {
-		case seen[name], fromFile && strings.TrimSpace(name) == "":
-		case fromFile && !utf8.ValidString(name):
-			return nil, UsageError(fmt.Sprintf("line %d is not valid UTF-8\nsave the file as UTF-8", i+1))
-		case err != nil:
-			return nil, UsageError(fmt.Sprintf("%s %d: %v\nnothing was changed", unit, i+1, err))
-		case fromFile && credentialLine.MatchString(name):
-			return nil, UsageError(fmt.Sprintf("line %d: the file seems to hold passwords, and not only names\n"+
-				"rocketmqtt users import reads such a file", i+1))
-		case fromFile && name != strings.TrimSpace(name):
-			return nil, UsageError(fmt.Sprintf("line %d begins or ends with a space\nremove it, or pass this name as an argument", i+1))
-		case fromFile && textfile.CheckLine([]byte(name)) != nil:
-			return nil, UsageError(fmt.Sprintf("line %d: %v", i+1, textfile.CheckLine([]byte(name))))
-		case !fromFile && name == "-":
+		if name == "-" {
 			return nil, UsageError("to read the names from standard input, use --file -")
-		default:
+		}
+		if err := admin.CheckUserName(name); err != nil {
+			return nil, UsageError(fmt.Sprintf("name %d: %v\nnothing was changed", i+1, err))
+		}
+	}
+	if n.File != "" {
+		all, err = n.readFile(ctx, e)
+	}
+
+	seen := map[string]bool{}
+	for _, name := range all {
+		if !seen[name] {
 			seen[name], names = true, append(names, name)
 		}
 	}
-	if len(names) == 0 {
-		return nil, UsageError("the file has no names")
-	}
-	return names, nil
+	return names, err
 }
 
-func (n *userNames) readLines(e *Env) (lines []string, err error) {
-	var text []byte
+func (n *userNames) readFile(ctx context.Context, e *Env) ([]string, error) {
+	in := e.Stdin
 	if n.File != "-" {
-		text, err = textfile.Read(n.File, maxNamesBytes)
-	} else {
-		text, err = io.ReadAll(io.LimitReader(e.Stdin, maxNamesBytes+1))
-		if len(text) > maxNamesBytes {
-			err = fmt.Errorf("standard input is larger than the limit of %d bytes", maxNamesBytes)
+		f, err := os.Open(n.File)
+		if err != nil {
+			return nil, err
 		}
+		defer f.Close() //nolint:errcheck // read-only
+		in = f
 	}
-	if err == nil {
-		text, err = textfile.Decode(n.File, text)
-	}
-	if err != nil {
+
+	// The users are listed only if a line is ambiguous, so a plain list costs no request.
+	var listErr error
+	existing := sync.OnceValue(func() map[string]bool {
+		all := map[string]bool{}
+		listErr = eachUser(ctx, e, func(u *admin.User) { all[u.Username] = true })
+		return all
+	})
+	names, err := userfile.ReadNames(in, func(name string) bool { return existing()[name] })
+	switch {
+	case listErr != nil:
+		return nil, listErr
+	case errors.Is(err, userfile.ErrInvalid):
+		return nil, UsageError(err.Error() + "\nnothing was changed")
+	case err != nil:
 		return nil, err
+	case len(names.List) == 0:
+		return nil, UsageError("the file has no names" + when(names.Column != "", " below its header"))
+	case names.Column != "":
+		e.note("note: the first row is a header; reading the names in the column %q", names.Column)
 	}
-	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n"), nil
+	return names.List, nil
+}
+
+func eachUser(ctx context.Context, e *Env, visit func(*admin.User)) error {
+	return eachPage(ctx, e, pages{path: "/users", field: "users", size: userPage}, func(page []object[admin.User]) error {
+		for i := range page {
+			visit(&page[i].value)
+		}
+		return nil
+	})
 }

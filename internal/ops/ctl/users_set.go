@@ -35,7 +35,7 @@ func (*usersAdd) Help() string {
 
 // Execute implements Command.
 func (c *usersAdd) Execute(ctx context.Context, e *Env) error {
-	names, password, err := c.readAll(e, "add")
+	names, password, err := c.readAll(ctx, e, "add")
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (c *usersAdd) Execute(ctx context.Context, e *Env) error {
 type usersSet struct {
 	newPasswords
 	KeepOld Duration `placeholder:"TIME" help:"Keep the previous password valid for this long, such as 7d. Default: end it and its connections at once."`
-	Yes     bool     `short:"y" help:"Do not ask before replacing several passwords. The command asks only on a terminal."`
+	Yes     bool     `short:"y" help:"Do not ask before replacing several passwords. The command asks only if its input and output are a terminal."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -64,7 +64,7 @@ func (*usersSet) Help() string {
 
 // Execute implements Command.
 func (c *usersSet) Execute(ctx context.Context, e *Env) error {
-	names, password, err := c.readAll(e, "set")
+	names, password, err := c.readAll(ctx, e, "set")
 	if err != nil {
 		return err
 	}
@@ -89,19 +89,10 @@ func (c *usersSet) Execute(ctx context.Context, e *Env) error {
 	return nil
 }
 
-// confirmReplacing asks before several passwords are replaced. Scripts are not asked.
+// confirmReplacing asks before several passwords are replaced. A script may inherit the terminal
+// as its input, but it has to capture the passwords, so redirected output also means not to ask.
 func (c *usersSet) confirmReplacing(ctx context.Context, e *Env, names []string) error {
-	if c.Yes || len(names) < 2 {
-		return nil
-	}
-	asking := *e
-	if !e.Interactive && c.File == "-" && e.OpenTerminal != nil {
-		if keyboard, err := e.OpenTerminal(); err == nil {
-			defer keyboard.Close() //nolint:errcheck // read-only
-			asking.Stdin, asking.Interactive = keyboard, true
-		}
-	}
-	if !asking.Interactive {
+	if c.Yes || len(names) < 2 || !e.Interactive || !e.Terminal {
 		return nil
 	}
 
@@ -117,7 +108,7 @@ func (c *usersSet) confirmReplacing(ctx context.Context, e *Env, names []string)
 		action += ", and lock their devices out until they get the new ones"
 	}
 	e.note("To create only the new users, run rocketmqtt users add instead.")
-	return confirmation{}.confirm(ctx, &asking, action)
+	return confirmation{}.confirm(ctx, e, action)
 }
 
 // countInUse returns how many of the names already have a password.
@@ -139,7 +130,7 @@ func countInUse(ctx context.Context, e *Env, names []string) (count int, _ error
 }
 
 // readAll returns the names, and the password or "". verb is the name of the command.
-func (c *newPasswords) readAll(e *Env, verb string) (names []string, password string, err error) {
+func (c *newPasswords) readAll(ctx context.Context, e *Env, verb string) (names []string, password string, err error) {
 	if c.AskPassword && (len(c.Names) != 1 || c.File != "") {
 		return nil, "", UsageError("--ask-password needs exactly one name\nrocketmqtt users import reads a file of names and passwords")
 	}
@@ -147,7 +138,7 @@ func (c *newPasswords) readAll(e *Env, verb string) (names []string, password st
 		return nil, "", UsageError("users " + verb + " takes one name\n" +
 			"use --ask-password to choose its password, or --file for several names")
 	}
-	names, err = c.read(e)
+	names, err = c.read(ctx, e)
 	if err == nil && c.AskPassword {
 		password, err = e.ReadPassword()
 	}

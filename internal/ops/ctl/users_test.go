@@ -67,7 +67,7 @@ func TestUsersRefusesMistakes(t *testing.T) {
 		{"set -f -", "a\nb\ts3cret\n", "line 2"},
 		{"set -f -", "a:$7$101$s3cret\n", "users import"},
 		{"set -f -", "username,password\na,s3cret\n", "users import"},
-		{"set -f -", "a \n", "space"},
+		{"add -f -", "a,s3cret\n", "users import"},
 		{"add a s3cret", "", "users add takes one name"},
 		{"end-old", "", "--all"},
 		{"end-old a --all", "", "either"},
@@ -147,21 +147,19 @@ func TestSetAsksOnlyOnTerminal(t *testing.T) {
 		{fleet.String(), "-f " + file + " --keep-old 1h", "\n", true, false},
 		{fleet.String(), "-f " + file + " --yes", "n", false, true},
 		{fleet.String(), "-f " + file, "", false, true},
-		{fleet.String(), "-f -", "n", true, false},
-		{fleet.String(), "-f -", "y", true, true},
+		{fleet.String(), "-f " + file + " >out", "n", false, true},
 		{fleet.String(), "-f -", "", false, true},
 		{"meter+0\nnew\n", "-f " + file, "n", false, true},
 	} {
 		testutil.Must(t, os.WriteFile(file, []byte(c.names), 0o600))
 		var remarks strings.Builder
-		e := ctl.Env{Stdin: strings.NewReader(c.names), Stdout: io.Discard, Stderr: &remarks}
-		if c.typed != "" && c.args == "-f -" {
-			e.OpenTerminal = func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(c.typed)), nil }
-		} else if c.typed != "" {
+		args, redirected := strings.CutSuffix(c.args, " >out")
+		e := ctl.Env{Stdin: strings.NewReader(c.names), Stdout: io.Discard, Stderr: &remarks, Terminal: !redirected}
+		if c.typed != "" {
 			e.Stdin, e.Interactive = strings.NewReader(c.typed), true
 		}
 		before := n.Admin().UserRevision("meter+0")
-		err := n.execute(t.Context(), e, append([]string{"users", "set"}, strings.Fields(c.args)...)...)
+		err := n.execute(t.Context(), e, append([]string{"users", "set"}, strings.Fields(args)...)...)
 		replaced := n.Admin().UserRevision("meter+0") != before
 		if strings.Contains(remarks.String(), "1,000 existing users") != c.asks || replaced != c.replaces || (err == nil) != c.replaces {
 			t.Errorf("row %d: replaced=%t, %v: %s", i, replaced, err, &remarks)

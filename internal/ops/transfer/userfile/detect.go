@@ -137,17 +137,22 @@ func decode(in io.Reader) (*bufio.Reader, error) {
 	if other := describeOtherFile(start); other != "" {
 		return nil, invalid("it is %s", other)
 	}
+	return toUTF8(raw, start), nil
+}
+
+// toUTF8 does the conversion for decode. start is the result of peek.
+func toUTF8(raw *bufio.Reader, start []byte) *bufio.Reader {
 	order := unicode.LittleEndian
 	switch {
 	case hasPrefix(start, byteOrderMark):
-		_, err = raw.Discard(len(byteOrderMark))
-		return raw, err
+		_, _ = raw.Discard(len(byteOrderMark)) // these bytes are buffered
+		return raw
 	case hasPrefix(start, "\xfe\xff"), hasPrefix(start, "\x00"):
 		order = unicode.BigEndian
 	case !hasPrefix(start, "\xff\xfe") && bytes.IndexByte(start, 0) != 1:
-		return raw, nil
+		return raw
 	}
-	return bufio.NewReader(unicode.UTF16(order, unicode.UseBOM).NewDecoder().Reader(raw)), nil
+	return bufio.NewReader(unicode.UTF16(order, unicode.UseBOM).NewDecoder().Reader(raw))
 }
 
 // describeOtherFile names a kind of file that is sent by mistake, or returns "".
