@@ -46,9 +46,9 @@ const (
 // before the login and can take ten times their size, so a small broker has to allow less.
 func maxHeaderBytes() int {
 	if debug.SetMemoryLimit(-1) < 128<<20 {
-		return 48 << 10 // the longest client ID in a CONNECT, with every byte escaped
+		return 16 << 10
 	}
-	return 88 << 10 // the longest topic in Base64
+	return 88 << 10 // the longest topic in Base64, or a CONNECT's longest client ID, escaped
 }
 
 // SocketUser is the name of every caller on the Unix socket.
