@@ -76,6 +76,7 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 		Bans     ctl.Bans     `cmd:""`
 		Events   ctl.Events   `cmd:""`
 		Delayed  ctl.Delayed  `cmd:""`
+		Bridges  ctl.Bridges  `cmd:""`
 		Trace    ctl.Trace    `cmd:""`
 		LogLevel ctl.LogLevel `cmd:""`
 	}

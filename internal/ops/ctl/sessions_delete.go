@@ -52,17 +52,8 @@ func (c *sessionsDelete) buildQuery() (url.Values, error) {
 	if c.ID != nil && c.Search != nil {
 		return nil, UsageError("specify either a client ID or --search")
 	}
-	query := params("offline", when(c.Offline, "true"))
-	for name, value := range map[string]*string{"search": cmp.Or(c.Search, c.ID), "user": c.User, "subscription": c.Subscription} {
-		if value == nil {
-			continue
-		}
-		if *value == "" { // probably an unset shell variable, which must not select more
-			return nil, UsageError("the " + name + " is empty\nleave it out to select sessions regardless of it")
-		}
-		query.Set(name, *value)
-	}
-	return query, nil
+	selected := filters{"search": cmp.Or(c.Search, c.ID), "user": c.User, "subscription": c.Subscription}
+	return selected.query("offline", when(c.Offline, "true")), selected.checkForDeletion()
 }
 
 func (c *sessionsDelete) deleteMatching(ctx context.Context, e *Env) error {

@@ -185,3 +185,13 @@ func TestDeleteSessionsChecksEachSession(t *testing.T) {
 	}
 	n.expectSessions("$bridge/cloud pump")
 }
+
+func TestEmptyFilterWidensNoDeletion(t *testing.T) {
+	n := start(t, admintest.Options{})
+	for _, line := range []string{"delayed|clear|-y|#|--client=", "delayed|clear|-y|--client=a|", "bridges|discard|-y|hub|"} {
+		err := n.execute(t.Context(), ctl.Env{Stdout: io.Discard}, strings.Split(line, "|")...)
+		if err == nil || !strings.Contains(err.Error(), "is empty") {
+			t.Errorf("%s: got %v", line, err)
+		}
+	}
+}

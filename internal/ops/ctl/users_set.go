@@ -54,7 +54,7 @@ func (c *usersAdd) Execute(ctx context.Context, e *Env) error {
 type usersSet struct {
 	newPasswords
 	KeepOld Duration `placeholder:"TIME" help:"Keep the previous password valid for this long, such as 7d. Default: end it and its connections at once."`
-	Yes     bool     `short:"y" help:"Do not ask before replacing several passwords. The command asks only if its input and output are a terminal."`
+	Yes     bool     `short:"y" help:"Do not ask before replacing several passwords. The command asks only if its input is a terminal."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -89,10 +89,10 @@ func (c *usersSet) Execute(ctx context.Context, e *Env) error {
 	return nil
 }
 
-// confirmReplacing asks before several passwords are replaced. A script may inherit the terminal
-// as its input, but it has to capture the passwords, so redirected output also means not to ask.
+// confirmReplacing asks before several passwords are replaced. Redirected output is no sign of a
+// script, because people save the new passwords to a file too.
 func (c *usersSet) confirmReplacing(ctx context.Context, e *Env, names []string) error {
-	if c.Yes || len(names) < 2 || !e.Interactive || !e.Terminal {
+	if c.Yes || len(names) < 2 || !e.Interactive {
 		return nil
 	}
 

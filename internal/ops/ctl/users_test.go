@@ -147,7 +147,7 @@ func TestSetAsksOnlyOnTerminal(t *testing.T) {
 		{fleet.String(), "-f " + file + " --keep-old 1h", "\n", true, false},
 		{fleet.String(), "-f " + file + " --yes", "n", false, true},
 		{fleet.String(), "-f " + file, "", false, true},
-		{fleet.String(), "-f " + file + " >out", "n", false, true},
+		{fleet.String(), "-f " + file + " >out", "n", true, false},
 		{fleet.String(), "-f -", "", false, true},
 		{"meter+0\nnew\n", "-f " + file, "n", false, true},
 	} {
