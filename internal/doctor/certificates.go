@@ -45,7 +45,8 @@ func examineChain(cfg *config.Config, c certs.Chain) Finding {
 		f.Level, f.Text = Doubtful, f.Text+", but some clients reject it: "+strings.Join(flaws, "; ")
 		f.Hint = "issue it again as in docs/guides/tls.md#tls, or use the certificate of rocketmqtt init"
 		if command := c.RenewCommand(); command != "" {
-			f.Hint = "as the user that ran init, run " + command + "; clients keep their CA file"
+			f.Hint = "as the user that ran init, run " + command +
+				"; if clients use aioquic or Twisted, first read docs/guides/tls.md#small-devices"
 		}
 	}
 	return f

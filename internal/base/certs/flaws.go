@@ -25,9 +25,11 @@ func (c Chain) ServerFlaws() (flaws []string) {
 			flaws = append(flaws, fmt.Sprintf("it lists DNS:%s, but clients that connect to an address need IP:%[1]s", name))
 		}
 	}
-	// Other issuers may refuse to list an address as a name, so the operator could not fix this.
+
+	// Other certificates may omit these names on purpose, because aioquic rejects them.
+	isOurs := IsFromInit(leaf) && slices.Contains(leaf.Subject.Organization, serverOrganization)
 	lacksName := func(ip net.IP) bool { return ip.To4() != nil && !slices.Contains(leaf.DNSNames, ip.String()) }
-	if IsFromInit(leaf) && slices.ContainsFunc(leaf.IPAddresses, lacksName) {
+	if isOurs && slices.ContainsFunc(leaf.IPAddresses, lacksName) {
 		flaws = append(flaws, "its IPv4 addresses are not also listed as DNS names, which BearSSL and Mbed TLS 2 require")
 	}
 

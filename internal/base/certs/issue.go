@@ -30,7 +30,10 @@ const (
 
 	// initOrganization marks the CAs of NewCA, so that a warning can name the right remedy.
 	initOrganization = "rocketmqtt init"
-	maxCommonName    = 64 // RFC 5280, appendix A.1
+	// serverOrganization tells the results of Issue from what an operator signs with the same CA.
+	serverOrganization = "rocketmqtt"
+
+	maxCommonName = 64 // RFC 5280, appendix A.1
 )
 
 // CA is a private certificate authority that issues server certificates.
@@ -67,7 +70,7 @@ func (ca *CA) Issue(key crypto.PublicKey, hosts []string, now time.Time) (*x509.
 	}
 	// The lifetime includes its last second.
 	template := &x509.Certificate{
-		Subject:   pkix.Name{Organization: []string{"rocketmqtt"}},
+		Subject:   pkix.Name{Organization: []string{serverOrganization}},
 		NotBefore: now.Add(-backdating), NotAfter: now.Add(maxServerLifetime - backdating - time.Second),
 		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
@@ -80,14 +83,18 @@ func (ca *CA) Issue(key crypto.PublicKey, hosts []string, now time.Time) (*x509.
 	}
 
 	for _, host := range hosts {
-		ip := net.ParseIP(host)
-		if ip != nil {
+		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
-		}
-		// BearSSL and Mbed TLS 2 compare an address only with the DNS names. An IPv6 address is
-		// not a well-formed name, so strict clients could reject the whole certificate for it.
-		if ip == nil || ip.To4() != nil {
+		} else {
 			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+
+	// BearSSL and Mbed TLS 2 compare an address only with the DNS names. These entries come last,
+	// because a strict client may stop at one. An IPv6 address lacks even the syntax of a name.
+	for _, ip := range template.IPAddresses {
+		if ip.To4() != nil {
+			template.DNSNames = append(template.DNSNames, ip.String())
 		}
 	}
 	return sign(template, ca.Cert, key, ca.Key)
