@@ -44,7 +44,7 @@ func openJournal(dir, id string, reset bool) (*journal, error) {
 	}
 	if err == nil {
 		// Drop a torn entry. Windows does not let a handle with O_APPEND truncate its file.
-		err = os.Truncate(path, int64(len(b) - len(b)%journalEntrySize))
+		err = os.Truncate(path, int64(len(b)-len(b)%journalEntrySize))
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
