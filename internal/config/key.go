@@ -157,7 +157,7 @@ func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc s
 func ignored(file, why string, names ...string) []Key {
 	keys := make([]Key, len(names))
 	for i, n := range names {
-		keys[i] = Key{Name: n, File: file, Java: true, IgnoredReason: why, Secret: strings.Contains(strings.ToLower(n), "password")}
+		keys[i] = Key{Name: n, File: file, Java: true, IgnoredReason: why}
 	}
 	return keys
 }

@@ -123,7 +123,7 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 	case c.HasAuthorizer() || slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP):
 		e.Text, e.Remedy = e.Text+deletes+", and gain any permissions that depend on it", remedy
 	default: // binding is not the right choice for phones and libraries that choose random IDs
-		e.Text += deletes + ", but gains no topics (docs/guides/authentication.md#client-ids)"
+		e.Text += deletes + ", but gains no topics other than a bridge's state (docs/guides/authentication.md#client-ids)"
 	}
 	return append(all, e)
 }
