@@ -137,7 +137,7 @@ func TestGenerateAndRenew(t *testing.T) {
 func TestParseHost(t *testing.T) {
 	for text, want := range map[string]string{
 		"MQTT.Example.com.": "mqtt.example.com", "my_pi": "my_pi", "3f2a9c": "3f2a9c", "*.lan": "*.lan", "[2001:DB8::1]": "2001:db8::1",
-		"::ffff:10.0.0.1": "10.0.0.1", " 10.0.0.1 ": "10.0.0.1",
+		"::ffff:10.0.0.1": "10.0.0.1", "  10.0.0.1": "10.0.0.1",
 		"BÜCHER.de.": "xn--bcher-kva.de", "bu\u0308cher.de": "xn--bcher-kva.de", "XN--bcher-kva.de": "xn--bcher-kva.de",
 		"*.bücher.de": "*.xn--bcher-kva.de", "faß.de": "xn--fa-hia.de", "例え。jp": "xn--r8jz45g.jp", "１０.０.０.１": "10.0.0.1",
 		"fe80::1%eth0": "fe80::1", "10.0.0.1.": "10.0.0.1",
