@@ -42,7 +42,12 @@ func (f frame) isSend() bool {
 }
 
 // isPull reports whether f is a PULL_MESSAGE request.
-func (f frame) isPull() bool { return f.isBinary() && binary.BigEndian.Uint16(f[prefixSize:]) == 11 }
+func (f frame) isPull() bool      { return f.hasCode(11) }
+func (f frame) isMaxOffset() bool { return f.hasCode(30) }
+
+func (f frame) hasCode(code uint16) bool {
+	return f.isBinary() && binary.BigEndian.Uint16(f[prefixSize:]) == code
+}
 
 func (f frame) names(topic string) bool { return bytes.Contains(f, []byte(topic)) }
 

@@ -2,12 +2,14 @@ package relay
 
 // Traffic counts what a node has read from RocketMQ.
 type Traffic struct {
-	Bytes int // of all responses, including their headers
-	Pulls int // that were answered
+	Bytes    int // of all responses, including their headers
+	Requests int // that were answered
+	Pulls    int // among them
+	Ends     int // the requests for the end of a queue
 }
 
 // request is what the relay remembers of a request until its response arrives.
-type request struct{ isPull, isChannel bool }
+type request struct{ isPull, isEnd, isChannel bool }
 
 // TakeTraffic returns the traffic since the previous call, and the part of it that concerns the
 // channel between the nodes.
@@ -24,7 +26,7 @@ func (r *Relay) count(l *link, f frame, isResponse bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !isResponse {
-		l.requests[id] = request{isPull: f.isPull(), isChannel: f.names(r.channelTopic)}
+		l.requests[id] = request{isPull: f.isPull(), isEnd: f.isMaxOffset(), isChannel: f.names(r.channelTopic)}
 		return
 	}
 
@@ -38,6 +40,10 @@ func (r *Relay) count(l *link, f frame, isResponse bool) {
 
 func (t *Traffic) add(asked request, response frame) {
 	t.Bytes += len(response)
+	t.Requests++
+	if asked.isEnd {
+		t.Ends++
+	}
 	if asked.isPull {
 		t.Pulls++
 	}

@@ -37,6 +37,7 @@ func TestNewNodeReadsEachNewFrameOnce(t *testing.T) {
 		old := w.start()
 		old.send("h i s t o r y")
 		n := w.start()
+		pass(time.Second)
 		var requests atomic.Int64
 		w.intercept(func(string, *remotingtest.Request) bool {
 			requests.Add(1)
@@ -49,8 +50,8 @@ func TestNewNodeReadsEachNewFrameOnce(t *testing.T) {
 			n.expect("new")
 			pass(5 * time.Second)
 		}
-		if got := requests.Load(); got != 3*frames {
-			t.Errorf("%d requests for %d frames, want one write and two pulls for each", got, frames)
+		if got := requests.Load(); got != 5*frames {
+			t.Errorf("%d requests for %d frames, want one write, two polls and their checks for each", got, frames)
 		}
 
 		pass(time.Minute) // Idle time is no interruption.

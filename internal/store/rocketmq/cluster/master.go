@@ -56,7 +56,7 @@ func (c *Cluster) ConfirmEnd(ctx context.Context, q *Queue, end, expected int64)
 	if !c.Client.IsProxied() || end >= expected {
 		return nil
 	}
-	res, err := c.AwaitPull(ctx, q, c.StartPull(q, expected, 1, 0))
+	res, err := c.AwaitPull(ctx, q, c.StartPull(q, expected, 1))
 	if err != nil || (res.Status == remoting.OffsetIllegal && res.MaxOffset < expected) {
 		return err
 	}

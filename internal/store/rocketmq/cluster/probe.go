@@ -100,7 +100,7 @@ func (c *Cluster) probeRegistry(b *Broker, kind requestKind) error {
 	if kind == writes {
 		err = c.opts.WriteProbe(c.Context, q)
 	} else {
-		_, err = c.AwaitPull(c.Context, q, c.StartPull(q, 0, 1, 0))
+		_, err = c.AwaitPull(c.Context, q, c.StartPull(q, 0, 1))
 	}
 	if IsMissing(err) || IsForbidden(err) {
 		return errNoProbe

@@ -57,14 +57,14 @@ type PullResponse struct {
 
 // StartPull requests a limited number of messages from q, starting at a broker offset. The returned
 // channel is buffered, so the caller may abandon it.
-func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Duration) <-chan PullResponse {
+func (c *Cluster) StartPull(q *Queue, offset int64, limit int32) <-chan PullResponse {
 	answer := make(chan PullResponse, 1)
-	c.Pull(q, offset, limit, hold, func(res remoting.PullResult, err error) { answer <- PullResponse{res, err} })
+	c.Pull(q, offset, limit, 0, func(res remoting.PullResult, err error) { answer <- PullResponse{res, err} })
 	return answer
 }
 
-// Pull is like StartPull, but passes the result to a callback. The callback may run on any
-// goroutine and must not block.
+// Pull is like StartPull, but passes the result to a callback, which may run on any goroutine and
+// must not block. hold is how long the broker may wait for a message.
 func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, answered func(remoting.PullResult, error)) {
 	addr, err := q.Broker.LiveAddr()
 	if err != nil {

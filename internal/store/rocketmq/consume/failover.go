@@ -95,7 +95,7 @@ func (o *failoverOrder) await(ctx context.Context, f *tailer, recs []store.Recor
 			n++
 		case needsEnd:
 			o.mu.Unlock()
-			f.ends[p.q] = f.source.endOrZero(ctx, p.q)
+			f.ends[p.q] = f.source.cluster.EndOrZero(ctx, p.q)
 			o.mu.Lock()
 		case n > 0:
 			return n

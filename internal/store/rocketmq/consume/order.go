@@ -188,7 +188,7 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, inputs []*mergeInput) {
 	ends := make([]int64, len(inputs))
 	var wg sync.WaitGroup
 	for i, in := range inputs {
-		wg.Go(func() { ends[i] = o.source.endOrZero(ctx, in.q) })
+		wg.Go(func() { ends[i] = o.source.cluster.EndOrZero(ctx, in.q) })
 	}
 	wg.Wait()
 	o.mu.Lock()
@@ -201,21 +201,6 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, inputs []*mergeInput) {
 	}
 	o.fetchingEnds = false
 	o.notifyLocked()
-}
-
-// endOrZero returns the broker offset of the end of q. It returns 0 if the broker does not respond,
-// so that no tailer waits for messages that would not arrive either.
-func (s *Source) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
-	addr, err := q.Broker.LiveAddr()
-	if err != nil {
-		return 0
-	}
-	end, err := s.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
-	if err != nil {
-		q.Broker.NoteFailure(err)
-		return 0
-	}
-	return end
 }
 
 // urgeInputsLocked interrupts the long polls of queues that are known to have an unread message.

@@ -207,7 +207,7 @@ func (f *tailer) raise(at *logical.Checkpoint) bool {
 
 // pollOnce waits for one pull response and processes it.
 func (f *tailer) pollOnce(ctx context.Context) error {
-	res, err := f.puller.Pull(ctx, cluster.LongPollTimeout)
+	res, err := f.puller.Poll(ctx, nil)
 	if errors.Is(err, logical.ErrOffsetsChanged) {
 		f.restart()
 		return nil

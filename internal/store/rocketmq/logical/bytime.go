@@ -41,7 +41,7 @@ func (l *Logs) findByTime(
 		return 0, l.cluster.ReadError(q.Queue, err)
 	}
 	return FirstSince(ms, first, near, func(at int64) (remoting.PullResult, error) {
-		return wait(ctx, q.Queue, l.cluster.StartPull(q.Queue, at, 2, 0))
+		return wait(ctx, q.Queue, l.cluster.StartPull(q.Queue, at, 2))
 	})
 }
 

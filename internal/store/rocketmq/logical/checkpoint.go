@@ -160,7 +160,7 @@ func (l *Logs) CheckpointAt(ctx context.Context, q *Log, offset int64) (Checkpoi
 	if offset == 0 {
 		return cp, nil
 	}
-	res, err := l.cluster.AwaitPull(ctx, q.Queue, l.cluster.StartPull(q.Queue, offset-1, 1, 0))
+	res, err := l.cluster.AwaitPull(ctx, q.Queue, l.cluster.StartPull(q.Queue, offset-1, 1))
 	if err != nil {
 		return cp, err
 	}
@@ -192,7 +192,7 @@ func (l *Logs) CompareCheckpoint(ctx context.Context, q *Log, cp *Checkpoint) (C
 		at--
 	}
 	addr := q.Broker.Addr()
-	res, err := l.cluster.AwaitPull(ctx, q.Queue, l.cluster.StartPull(q.Queue, at, 1, 0))
+	res, err := l.cluster.AwaitPull(ctx, q.Queue, l.cluster.StartPull(q.Queue, at, 1))
 	if err != nil {
 		return Comparison{}, err
 	}

@@ -115,7 +115,7 @@ func (l *Logs) scan(ctx context.Context, q *Log, from, to int64, f func(*message
 	defer p.Discard()
 	p.Limit = to
 	for p.Next < to {
-		res, err := p.Pull(ctx, 0)
+		res, err := p.Pull(ctx)
 		if err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package logical
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -28,7 +27,7 @@ func (l *Logs) awaitPull(
 // PullOnce pulls a limited number of messages at a broker offset of q. It verifies that q's offset
 // mapping is valid for the response.
 func (l *Logs) PullOnce(ctx context.Context, q *Log, offset int64, limit int32) (remoting.PullResult, error) {
-	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, limit, 0), nil)
+	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, limit), nil)
 }
 
 // Puller reads a queue sequentially. While it is behind, it keeps several pulls in flight, because
@@ -48,9 +47,8 @@ type Puller struct {
 	serialPulls int   // remaining pulls without read-ahead, after a mispredicted offset
 
 	// Overdue, if not nil, signals that the queue has a message that the long poll has not
-	// returned. This happens if a message arrives just as the broker is suspending the poll. The
-	// broker then checks again only when the next message arrives, or after up to 5 s
-	// (PullRequestHoldService).
+	// returned. It ends a wait that the poll's own check has not prevented, for example because that
+	// check failed.
 	Overdue <-chan struct{}
 }
 
@@ -66,15 +64,27 @@ func (l *Logs) NewPuller(q *Log, next int64) Puller {
 	return Puller{L: l, Q: q, Next: next, Epoch: q.Offsets.Epoch()}
 }
 
-// Pull returns the messages at p.Next. The argument hold is how long the broker may wait for
-// messages to arrive. After processing the messages, the caller must call Advance. Pull returns
-// ErrOffsetsChanged if the queue was truncated in the meantime.
-func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullResult, error) {
-	var overdue <-chan struct{}
+// Pull returns the messages at p.Next. After processing them, the caller must call Advance. Pull
+// returns ErrOffsetsChanged if the queue was truncated in the meantime.
+func (p *Puller) Pull(ctx context.Context) (remoting.PullResult, error) {
 	if len(p.inFlight) == 0 {
-		p.startPull(p.Next, hold)
-		overdue = p.Overdue
+		p.startPull(p.Next)
 	}
+	return p.awaitFirst(ctx, nil)
+}
+
+// Poll is like Pull, but waits for a message at the end of the queue. It ignores Limit and Share.
+// For isUrgent, see cluster.Cluster.StartPoll.
+func (p *Puller) Poll(ctx context.Context, isUrgent func() bool) (remoting.PullResult, error) {
+	if len(p.inFlight) > 0 {
+		return p.Pull(ctx)
+	}
+	response := p.L.cluster.StartPoll(ctx, p.Q.Queue, p.Next, isUrgent)
+	p.inFlight = append(p.inFlight, pendingPull{offset: p.Next, response: response})
+	return p.awaitFirst(ctx, p.Overdue)
+}
+
+func (p *Puller) awaitFirst(ctx context.Context, overdue <-chan struct{}) (remoting.PullResult, error) {
 	f := p.takeFirst()
 	p.shared = f.shared
 	res, err := p.L.awaitPull(ctx, p.Q, f.response, overdue)
@@ -95,7 +105,7 @@ func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullRes
 // Start sends the first pull, so that several Pullers can wait at the same time.
 func (p *Puller) Start() {
 	if len(p.inFlight) == 0 && p.Next < p.Limit {
-		p.startPull(p.Next, 0)
+		p.startPull(p.Next)
 	}
 }
 
@@ -109,7 +119,7 @@ var ErrBeyondEnd = errors.New("the offset is beyond the end of the queue")
 func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message) (more bool, err error)) (missed int64, err error) {
 	defer func() { p.Discard(); p.shared = nil }()
 	for more := true; more && p.Next < p.Limit; {
-		res, err := p.Pull(ctx, 0)
+		res, err := p.Pull(ctx)
 		if err != nil {
 			return missed, err
 		}
@@ -165,14 +175,14 @@ func (p *Puller) visitResponse(res *remoting.PullResult, d *codec.Decoder, visit
 	return more, nil
 }
 
-func (p *Puller) startPull(offset int64, hold time.Duration) {
+func (p *Puller) startPull(offset int64) {
 	if p.Share {
 		shared, response := p.L.pulls.start(p.L, p.Q, offset, p.pullSize(offset))
 		p.inFlight = append(p.inFlight, pendingPull{offset: offset, response: response, shared: shared})
 		return
 	}
 	p.inFlight = append(p.inFlight, pendingPull{
-		offset: offset, response: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.pullSize(offset)), hold),
+		offset: offset, response: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.pullSize(offset))),
 	})
 }
 
@@ -225,7 +235,7 @@ func (p *Puller) Advance(res *remoting.PullResult, n int64) {
 		if !p.L.reserveAhead(size) {
 			return
 		}
-		p.startPull(at, 0)
+		p.startPull(at)
 		p.inFlight[len(p.inFlight)-1].reserved = size
 		at = p.predictNext(at)
 	}

@@ -119,7 +119,7 @@ func (f *Follower) delayAfter(last time.Duration) time.Duration {
 // A poll cannot be withdrawn, so it is abandoned only if such a round has made it obsolete.
 func (f *Follower) longPoll(ctx context.Context) {
 	c, from := f.topic.cluster, f.position
-	answer := c.StartPull(f.q, from.next, cluster.MaxPullMessages, cluster.LongPollTimeout)
+	answer := c.StartPoll(ctx, f.q, from.next, nil)
 	res, err := c.AwaitPoll(ctx, f.q, answer, f.wake)
 	for errors.Is(err, cluster.ErrOverdue) {
 		f.readRound(ctx)

@@ -151,7 +151,7 @@ func (r *reader) applyToEnd(ctx context.Context, res remoting.PullResult) error 
 		step := r.next - from
 		for at := r.next; at < min(end, r.next+depth*step) && len(ahead) < maxReadAhead; at += step {
 			if ahead[at] == nil {
-				ahead[at] = c.StartPull(r.q, at, cluster.MaxPullMessages, 0)
+				ahead[at] = c.StartPull(r.q, at, cluster.MaxPullMessages)
 			}
 		}
 
@@ -195,5 +195,5 @@ func (r *reader) handle(m *message.Message) bool {
 
 func (r *reader) pull(ctx context.Context, offset int64, limit int32) (remoting.PullResult, error) {
 	c := r.topic.cluster
-	return c.AwaitPull(ctx, r.q, c.StartPull(r.q, offset, limit, 0))
+	return c.AwaitPull(ctx, r.q, c.StartPull(r.q, offset, limit))
 }

@@ -310,7 +310,7 @@ func (n *noteState) recordLayout(q *cluster.Queue, l *layout, at int64) {
 // Scan calls f for each message of a system topic's queue with an offset in [from, to).
 func (r *Registry) Scan(ctx context.Context, q *cluster.Queue, from, to int64, f func(*message.Message) error) error {
 	for from < to {
-		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.MaxPullMessages, 0))
+		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.MaxPullMessages))
 		if err != nil {
 			return err
 		}

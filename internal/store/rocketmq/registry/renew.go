@@ -163,7 +163,7 @@ func (r *Registry) storedAt(ctx context.Context, q *cluster.Queue, offset int64)
 	if offset == 0 {
 		return 0, nil
 	}
-	res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, offset, 1, 0))
+	res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, offset, 1))
 	if err != nil {
 		return 0, err
 	}

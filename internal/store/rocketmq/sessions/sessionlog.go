@@ -66,7 +66,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, systemlog.ViewDir("sessions", names)), failed: make(chan struct{})}
 	from := k.opts.NewLog(systemlog.Options{
 		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed,
-		Unwritable: l.warnUnwritable, TooLarge: l.refuseRecord,
+		Unwritable: l.warnUnwritable, TooLarge: l.refuseRecord, HasHeartbeats: true,
 	}, names)
 	l.queues, l.windows = from.Queues, make([]connectWindow, len(names))
 	l.impairment.reach = newReach(k.opts.Timers.FenceAfter)

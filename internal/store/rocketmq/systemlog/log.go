@@ -65,6 +65,8 @@ type Options struct {
 	// SkipAhead gives the log starting points (start.go). It offers one to a view that is behind
 	// it, and may change the result of View.Next.
 	SkipAhead func(q int, offset, origin int64) error
+	// HasHeartbeats means that every queue gets a record about once per second.
+	HasHeartbeats bool
 	// ProgressInterval is how often the remaining backlog is logged at startup. The default is 10
 	// s.
 	ProgressInterval time.Duration

@@ -43,9 +43,9 @@ func (r *Reader) Hurry() (done func()) {
 // endPause must be called after isAwaited has become true.
 func (r *Reader) endPause() { syncutil.Wake(r.limit.resume) }
 
-// isAwaited reports whether this node is waiting for a record of the queue.
-func (r *Reader) isAwaited() bool {
-	return r.limit.waiters.Load() > 0 || r.q.Writer.hasRecordsFrom(r.checkpoint.Offset)
+// isAwaited reports whether this node is waiting for a record at or after the given offset.
+func (r *Reader) isAwaited(offset int64) bool {
+	return r.limit.waiters.Load() > 0 || r.q.Writer.hasRecordsFrom(offset)
 }
 
 // pause returns when the next pull may be sent.
@@ -60,7 +60,7 @@ func (r *Reader) pause(ctx context.Context) {
 	// The pull after a wait is free too, because it replaces the long poll that the wait used up.
 	// Otherwise this node's own requests would count as load.
 	followsWait := l.wasAwaited
-	l.wasAwaited = r.isAwaited()
+	l.wasAwaited = r.isAwaited(r.checkpoint.Offset)
 	if followsWait || l.wasAwaited || l.isBehind || !r.caughtUp {
 		return
 	}

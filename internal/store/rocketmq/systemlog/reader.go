@@ -209,12 +209,9 @@ func (r *Reader) step(ctx context.Context) error {
 			close(r.ready)
 		}
 	}
-	hold := cluster.LongPollTimeout
-	if !r.caughtUp {
-		hold = 0
-	}
+
 	r.progress.beginPull()
-	res, err := r.pull.Pull(ctx, hold)
+	res, err := r.pullNext(ctx)
 	if err != nil {
 		return err
 	}
@@ -251,6 +248,18 @@ func (r *Reader) step(ctx context.Context) error {
 		syncutil.Sleep(ctx, cluster.RetryDelay)
 	}
 	return nil
+}
+
+// pullNext waits for the next response, with a long poll once the reader has caught up.
+func (r *Reader) pullNext(ctx context.Context) (remoting.PullResult, error) {
+	if !r.caughtUp {
+		return r.pull.Pull(ctx)
+	}
+
+	// The next heartbeat wakes a poll that has missed a record. Checking after every heartbeat would
+	// double the requests of an idle node.
+	next := r.checkpoint.Offset
+	return r.pull.Poll(ctx, func() bool { return !r.log.opts.HasHeartbeats || r.isAwaited(next) })
 }
 
 // needsAnotherRound reports whether catching up took so long that many new records may have been

@@ -127,7 +127,7 @@ func (q *Queue) checkStart(ctx context.Context, s *start) (valid bool, first int
 		return false, 0, nil
 	}
 
-	res, err := c.AwaitPull(ctx, last.Queue, c.StartPull(last.Queue, s.proof.Offset-1-last.base, 1, 0))
+	res, err := c.AwaitPull(ctx, last.Queue, c.StartPull(last.Queue, s.proof.Offset-1-last.base, 1))
 	if err != nil {
 		return false, 0, ifTransient(ctx, err)
 	}

@@ -62,7 +62,8 @@ type FakeBroker struct {
 	faults   faults
 	held     string // the key in Log of a queue whose pulls are not answered
 
-	pullDelays map[string]time.Duration // by topic; replaced, never modified
+	pullDelays  map[string]time.Duration // by topic; replaced, never modified
+	suspendTime time.Duration            // see SuspendSlowly
 }
 
 // Reply describes how a FakeBroker handles a send request.

@@ -12,8 +12,37 @@ import (
 type parkedPull struct {
 	request *remotingtest.Request
 	key     string // topic/queue
-	offset  int
 	expires time.Time
+
+	// A message that arrives before suspended does not wake the poll. seen is the length of the
+	// queue that does not wake it, until the next sweep.
+	suspended time.Time
+	seen      int
+}
+
+// SweepInterval is how often a broker looks at all of its long polls (PullRequestHoldService).
+const SweepInterval = 5 * time.Second
+
+// SuspendSlowly gives the brokers RocketMQ's race: a long poll misses the messages that arrive
+// within the given time after it, until a later message or the next sweep.
+func (f *FakeCluster) SuspendSlowly(d time.Duration) {
+	for _, b := range append(slices.Clone(f.Brokers), f.System.broker) {
+		b.Mu.Lock()
+		b.suspendTime = d
+		b.Mu.Unlock()
+	}
+}
+
+// missMessagesLocked applies SuspendSlowly to the polls that are not suspended yet.
+func (b *FakeBroker) missMessagesLocked() {
+	now := time.Now()
+	for i := range b.parked {
+		p := &b.parked[i]
+		if end := len(b.Log[p.key]); end > p.seen && now.Before(p.suspended) {
+			p.seen, p.expires = end, now.Truncate(SweepInterval).Add(SweepInterval)
+			time.AfterFunc(p.expires.Sub(now), b.AnswerPulls)
+		}
+	}
 }
 
 // park serves a pull. Like a real broker, it holds a long poll at the end of a queue until a
@@ -23,8 +52,12 @@ func (b *FakeBroker) park(r *remotingtest.Request, key string) {
 	offset, _ := strconv.Atoi(r.Fields["queueOffset"])
 	ms, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
 	timeout := time.Duration(ms) * time.Millisecond
+	p := parkedPull{request: r, key: key, seen: offset, expires: time.Now().Add(timeout)}
 	b.Mu.Lock()
-	b.parked = append(b.parked, parkedPull{r, key, offset, time.Now().Add(timeout)})
+	if timeout > 0 && offset == len(b.Log[key]) {
+		p.suspended = time.Now().Add(b.suspendTime)
+	}
+	b.parked = append(b.parked, p)
 	b.Mu.Unlock()
 	if timeout > 0 {
 		time.AfterFunc(timeout, b.AnswerPulls)
@@ -38,8 +71,9 @@ func (b *FakeBroker) AnswerPulls() {
 	var due []parkedPull
 	b.Mu.Lock()
 	delays := b.pullDelays
+	b.missMessagesLocked()
 	b.parked = slices.DeleteFunc(b.parked, func(p parkedPull) bool {
-		if p.key == b.held || (p.offset == len(b.Log[p.key]) && time.Now().Before(p.expires)) {
+		if p.key == b.held || (p.seen == len(b.Log[p.key]) && time.Now().Before(p.expires)) {
 			return false
 		}
 		due = append(due, p)

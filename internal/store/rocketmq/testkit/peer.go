@@ -13,6 +13,7 @@ import (
 const (
 	CodePull           = 11
 	CodeCreateTopic    = 17
+	CodeMaxOffset      = 30
 	CodeGetRoute       = 105
 	CodeGetClusterInfo = 106
 	CodeSend           = 310
