@@ -118,7 +118,14 @@ func TestClientPagesOfACluster(t *testing.T) {
 					if p.Total != len(want) || (isExact && p.Total != len(complete)) || (!isExact && !denied) || len(p.Clients) > q.Limit {
 						t.Fatalf("%+v: got %+v, want %d of %d clients", q, p, len(want), len(complete))
 					}
-					q.After, isComplete = p.Next, isComplete && p.Coverage.Complete
+					isCovered := p.Coverage.Complete
+					if q.State == "online" { // only this node can have matches
+						if isCovered || len(p.Coverage.Nodes) != 1 || !strings.Contains(p.Coverage.Note, `"connected"`) {
+							t.Fatalf("%+v: the coverage is %+v", q, p.Coverage)
+						}
+						isCovered = true
+					}
+					q.After, isComplete = p.Next, isComplete && isCovered
 				}
 				if !slices.Equal(got, want) || (isComplete && !slices.Equal(got, complete)) || (!isComplete && !denied) {
 					t.Fatalf("%+v (complete: %v):\ngot  %q\nwant %q", q, isComplete, got, want)

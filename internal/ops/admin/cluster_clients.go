@@ -53,6 +53,9 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 		p.Notes = append(p.Notes, "This node cannot read the list of users, so it may not know that a client's password is old.")
 	}
 	p.Coverage, p.Notes = c.coverageWithout(missing), append(p.Notes, l.describeGaps(missing)...)
+	if q.State == "online" {
+		p.Coverage = c.coverageOfOnline()
+	}
 	if len(missing) > 0 && (isStale || l.nodesMatch()) {
 		p.TotalIs = Minimum
 	}
@@ -173,6 +176,16 @@ func (c *Cluster) coverageWithout(missing []MissingNode) *NodeCoverage {
 		}
 	}
 	return newCoverage(len(covered)+len(missing), covered, missing)
+}
+
+// coverageOfOnline describes a list with the state online, which is easily mistaken for connected.
+func (c *Cluster) coverageOfOnline() *NodeCoverage {
+	self := c.self().NodeRef
+	coverage := newCoverage(len(c.members()), []NodeRef{self}, nil)
+	if !coverage.Complete {
+		coverage.Note = `The state "online" covers only ` + self.Label() + `. Use the state "connected" for the clients of all nodes.`
+	}
+	return coverage
 }
 
 // describeGaps says what the missing answers mean for the list.

@@ -44,7 +44,7 @@ type clientsList struct {
 
 // Help returns the text that is printed after the usage line.
 func (*clientsList) Help() string {
-	return "A client must match all filters. The list covers all nodes. " +
+	return "A client must match all filters. The list covers all nodes, except with --state online; use connected instead. " +
 		"IN and OUT count the messages from and to the client on its current connection."
 }
 
