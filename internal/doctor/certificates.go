@@ -2,6 +2,9 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -49,7 +52,61 @@ func examineChain(cfg *config.Config, c certs.Chain) Finding {
 				"; if clients use aioquic or Twisted, first read docs/guides/tls.md#small-devices"
 		}
 	}
+	if cfg.Store.Type == config.StoreRocketMQ {
+		hostname, _ := os.Hostname() // without it, only the addresses are checked
+		addMissingHosts(&f, c, nodeHosts(cfg, c.Path, hostname))
+	}
 	return f
+}
+
+var hostName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// nodeHosts returns the name of this node, and the addresses on which it serves a certificate.
+func nodeHosts(cfg *config.Config, certFile, hostname string) []string {
+	candidates := []string{hostname}
+	if isHost(cfg.Cluster.LocalAddress) { // it may be any label
+		candidates[0] = cfg.Cluster.LocalAddress
+	}
+	for _, l := range cfg.AllListeners() {
+		if l.TLS.Enabled && l.TLS.CertFile == certFile {
+			candidates = append(candidates, l.BindAddress...)
+		}
+	}
+	slices.Sort(candidates)
+	return slices.DeleteFunc(slices.Compact(candidates), func(text string) bool { return !isHost(text) })
+}
+
+func isHost(text string) bool {
+	if addr, err := netip.ParseAddr(text); err == nil {
+		return !addr.IsUnspecified()
+	}
+	return hostName.MatchString(text)
+}
+
+// addMissingHosts reports the hosts that a certificate lacks, as one from another node often does.
+func addMissingHosts(f *Finding, c certs.Chain, hosts []string) {
+	missing := slices.DeleteFunc(hosts, func(host string) bool { return isListed(c, host) })
+	if len(missing) == 0 {
+		return
+	}
+	f.Text += "; it does not list this node (" + strings.Join(missing, ", ") + ")"
+
+	// Another CA may be unable to certify internal names, so there would be no remedy.
+	if certs.IsFromInit(c.Leaf()) && f.Level == Fine {
+		f.Level = Doubtful
+		f.Hint = "clients can connect only through a listed name, such as a load balancer's; on the host that ran init, run " +
+			"rocketmqtt init --renew --host " + strings.Join(missing, " --host ") +
+			" with the cluster's --conf, and copy mqtt.crt to every node"
+	}
+}
+
+// isListed accepts a short name in any domain, because many machines do not know their own.
+func isListed(c certs.Chain, host string) bool {
+	isShort := !strings.ContainsAny(host, ".:")
+	return c.Leaf().VerifyHostname(host) == nil || slices.ContainsFunc(c.Leaf().DNSNames, func(name string) bool {
+		label, _, _ := strings.Cut(name, ".")
+		return isShort && (label == "*" || strings.EqualFold(label, host))
+	})
 }
 
 // maxHostsWidth shortens the list of a certificate that serves many sites.
