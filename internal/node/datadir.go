@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
@@ -53,6 +54,7 @@ func openDataDir(c *config.Config, log *slog.Logger) (d dataDir, err error) {
 	}
 	if c.Store.Type == config.StoreEmbedded {
 		logNewStore(dir, log)
+		transfer.ForgetExport(filepath.Join(dir, importsDir))
 		return d, nil
 	}
 	d.views = dir
@@ -134,9 +136,12 @@ func (v *validator) checkUnusedData() {
 		v.warn("dataDir", "%s is not loaded automatically: run rocketmqtt import %s to bring in its sessions and messages, "+
 			"and then move the file away", db, db)
 	}
-	if v.cfg.Store.Type == config.StoreRocketMQ && hasEmbeddedStore(dir) {
+
+	journals := filepath.Join(dir, importsDir)
+	if v.cfg.Store.Type == config.StoreRocketMQ && hasEmbeddedStore(dir) && !transfer.HasMoved(journals, journals+"-rocketmq") {
 		v.warn("dataDir", "%s holds a standalone store, which is kept but not served on RocketMQ: to move its sessions and messages, "+
-			"run rocketmqtt export without NAMESRV_ADDR, and rocketmqtt import with it", dir)
+			"stop this node, and run rocketmqtt export with --set store=embedded --set NAMESRV_ADDR= and then rocketmqtt import; "+
+			"if another node has imported them, give this node an empty dataDir instead", dir)
 	}
 }
 

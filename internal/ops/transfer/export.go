@@ -45,7 +45,11 @@ func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 			return err
 		}
 	}
-	return e.w.Finish()
+	if err := e.w.Finish(); err != nil {
+		return err
+	}
+	t.recordExport(header.ID)
+	return nil
 }
 
 func (e *exporter) writeSessions() error {

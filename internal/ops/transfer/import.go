@@ -171,6 +171,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	for _, g := range im.groups {
 		g.leaveOut(im, "no member of the shared subscription was imported")
 	}
+	t.recordImport(r.Header.ID)
 	im.report.Done = true
 	return &im.report, nil
 }

@@ -31,10 +31,8 @@ func openJournal(dir, id string, reset bool) (*journal, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
 	}
-	// the ID comes from the file, so it is not a safe file name
-	name := sha256.Sum256([]byte(id))
-	path := filepath.Join(dir, hex.EncodeToString(name[:16]))
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600) //nolint:gosec // see above
+	path := journalPath(dir, id)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600) //nolint:gosec // see journalPath
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +53,12 @@ func openJournal(dir, id string, reset bool) (*journal, error) {
 	}
 	slices.Sort(j.done)
 	return j, nil
+}
+
+// journalPath hashes the ID, which comes from the file and is therefore not a safe file name.
+func journalPath(dir, id string) string {
+	name := sha256.Sum256([]byte(id))
+	return filepath.Join(dir, hex.EncodeToString(name[:16]))
 }
 
 func journalKey(what, name string) uint64 { return xxhash.Sum64String(what + "\x00" + name) }
