@@ -22,6 +22,8 @@ type queue struct {
 	caughtUp bool  // the queue has been read up to where it ended when reading started
 	purged   int64 // the store time at which purgeTombstones resumes
 	restarts int   // the number of calls to restartAt
+	// nil unless the queue was empty at Open, and has yet to catch up
+	seen seenTopics
 }
 
 // stateOf returns a copy of the state of queue q.

@@ -62,7 +62,7 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		v.copies.Add(1)
 	}
 
-	prev, err := t.get(e.rec.Topic)
+	prev, err := t.previous(e.rec.Topic)
 	if err != nil {
 		return err
 	}
@@ -101,6 +101,14 @@ func (t *txn) read(en *view.Entry, now time.Duration) error {
 		v.opts.Late(&rec)
 	}
 	return t.put(prev, e, en.Annotation)
+}
+
+// previous is like get, for a topic whose record is being applied.
+func (t *txn) previous(name string) (*entry, error) {
+	if t.qu.seen.add(name) {
+		return nil, nil
+	}
+	return t.get(name)
 }
 
 // Watch registers the positions at which subscriptions start; see Options.Late.

@@ -8,7 +8,7 @@ import (
 // Begin must be called when queue q has been read to its end after Open or Rebuild.
 func (v *View) Begin(q int) error {
 	err := v.write(q, func(t *txn) error {
-		t.qu.caughtUp = true
+		t.qu.caughtUp, t.qu.seen = true, nil
 		if t.qu.gap == 0 {
 			return nil
 		}

@@ -125,10 +125,11 @@ func (v *View) load(db *pebble.DB) error {
 		qu := &v.queues[q]
 		*qu = queue{}
 		value, err := kv.Get(v.db, queueKey(q))
-		if err != nil || value == nil {
-			if err != nil {
-				return err
-			}
+		if err != nil {
+			return err
+		}
+		if value == nil { // Every commit stores this key, so the queue has no entries.
+			qu.seen = newSeenTopics(&v.opts)
 			continue
 		}
 		if err := qu.decode(value); err != nil {
