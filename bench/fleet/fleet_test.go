@@ -63,3 +63,20 @@ func checkCounts(t *testing.T, report string) {
 	atLeast(&bystander, "broken link and reconnect, burst", "retained records", 2)
 	atLeast(&bystander, "retained QoS 1 publish, burst", "retained records", 1)
 }
+
+// The stored fleet passes its own checks at both sizes, and leaves FLEET.md alone.
+func TestStoredFleet(t *testing.T) {
+	module, err := filepath.Abs("..")
+	testutil.Must(t, err)
+	t.Chdir(t.TempDir())
+	testutil.Must(t, run(options{targets: onRocketMQ, dir: t.TempDir(), module: module, divide: 200, devices: 200}))
+
+	report, err := os.ReadFile("STORED.md")
+	testutil.Must(t, err)
+	if !strings.Contains(string(report), "| figure | 20 devices | 200 devices |") {
+		t.Errorf("a size is missing:\n%s", report)
+	}
+	if files, _ := filepath.Glob("*"); !slices.Equal(files, []string{"STORED.md", "stored.csv"}) {
+		t.Errorf("wrote %v", files)
+	}
+}

@@ -6,12 +6,14 @@
 //	go run ./fleet -run aged -out -     the aged cluster, which is idle for 13 minutes
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
+//	go run ./fleet -devices 1000000     only a large stored fleet, to STORED.md and stored.csv
 //
 // Most scenarios run at two or three sizes. The command needs Linux, a limit of 20,000 open files,
 // mosquitto on the PATH, and a JDK for RocketMQ.
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -31,6 +33,7 @@ type options struct {
 	module       string
 	binary       string
 	divide       int
+	devices      int
 	duration     time.Duration
 	idle         time.Duration
 }
@@ -39,7 +42,8 @@ func main() {
 	var o options
 	flag.StringVar(&o.run, "run", "", "run only the scenarios whose name matches this regular expression")
 	flag.StringVar(&o.targets, "targets", strings.Join(allTargets, ","), "comma-separated list of brokers to measure")
-	flag.StringVar(&o.out, "out", "FLEET.md", "file to write, or - for standard output")
+	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: FLEET.md, or STORED.md with -devices)")
+	flag.IntVar(&o.devices, "devices", 0, "instead of the usual scenarios, measure this many stored sessions on RocketMQ")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
 	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
@@ -64,6 +68,8 @@ type scenario struct {
 	run     func(l *lab, size int)
 	// the figures that the report's table shows
 	columns []string
+	// the table has a line for each figure instead of each case; requires a single target
+	transposed bool
 }
 
 func scenarios() []scenario {
@@ -79,6 +85,15 @@ func run(o options) (err error) {
 	if i := slices.IndexFunc(targets, func(t string) bool { return !slices.Contains(allTargets, t) }); i >= 0 {
 		return fmt.Errorf("unknown target %q; valid targets are %s", targets[i], strings.Join(allTargets, ", "))
 	}
+
+	selected, out := scenarios(), cmp.Or(o.out, "FLEET.md")
+	if o.devices != 0 {
+		if o.devices < minStoredDevices {
+			return fmt.Errorf("-devices must be at least %d", minStoredDevices)
+		}
+		selected, out = []scenario{storedScenario(o.devices)}, cmp.Or(o.out, "STORED.md")
+	}
+
 	b := &bench{options: o}
 	b.base, err = os.MkdirTemp(o.dir, "rocketmqtt-fleet-")
 	if err != nil {
@@ -90,7 +105,7 @@ func run(o options) (err error) {
 	}
 	var results report
 	var failures error
-	for _, s := range scenarios() {
+	for _, s := range selected {
 		if !pattern.MatchString(s.name) {
 			continue
 		}
@@ -105,7 +120,7 @@ func run(o options) (err error) {
 		}
 		results.add(&s, rows)
 	}
-	return errors.Join(failures, results.save(o.out, b.header()))
+	return errors.Join(failures, results.save(out, b.header()))
 }
 
 func (b *bench) build() error {

@@ -41,10 +41,16 @@ func (f *presenceFleet) topic(kind string, i int) string {
 	return fmt.Sprintf("%s%s/device-%d", f.first, kind, i)
 }
 
-func (f *presenceFleet) goOnline(i int, d device) {
-	d.id, d.persistent, d.willTopic = fmt.Sprint("device-", i), true, f.topic("status", i)
-	f.clients[i] = f.connect(f.servers[i%len(f.servers)], d)
-	f.clients[i].publish(minimqtt.QoS1|minimqtt.Retain, d.willTopic, []byte("online"))
+func deviceID(i int) string { return fmt.Sprint("device-", i) }
+
+func (f *presenceFleet) goOnline(i int, d device) { f.clients[i] = f.announce(i, d) }
+
+// announce connects a device, and publishes its presence.
+func (f *presenceFleet) announce(i int, d device) *client {
+	d.id, d.persistent, d.willTopic = deviceID(i), true, f.topic("status", i)
+	c := f.connect(f.servers[i%len(f.servers)], d)
+	c.publish(minimqtt.QoS1|minimqtt.Retain, d.willTopic, []byte("online"))
+	return c
 }
 
 // loseLink drops a device's connection, which publishes its will, and reconnects the device.

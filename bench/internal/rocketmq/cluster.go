@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -105,6 +106,24 @@ func (c *Cluster) Settle() error {
 		case <-time.After(settleStep):
 		}
 	}
+}
+
+// StoredBytes returns how many bytes the broker has written to its commit log. The sizes of its
+// files do not show that, because they are allocated in advance.
+func (c *Cluster) StoredBytes() (int64, error) {
+	client, err := c.client()
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
+	defer cancel()
+
+	info, err := client.BrokerRuntime(ctx, c.addr)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(info["commitLogMaxOffset"], 10, 64)
 }
 
 // client returns a new client with its own connections, as a separate process would have.
