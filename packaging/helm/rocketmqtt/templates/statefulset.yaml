@@ -104,12 +104,18 @@ spec:
             failureThreshold: {{ div (add1 (.Values.startupTimeoutSeconds | default 3600)) 2 }}
           readinessProbe:
             {{ include "rocketmqtt.servingProbe" . }}
-            periodSeconds: 5
+            periodSeconds: 2 # "nodes drain" allows 10 s for three failures
             timeoutSeconds: 3
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             timeoutSeconds: 3
             failureThreshold: 6
+          {{- /* The sleep uses half of the margin in rocketmqtt.shutdown. */}}
+          {{- $hasMargin := ge (sub $shutdown.grace $shutdown.needed) 4 }}
+          {{- if and $config.effective.NAMESRVADDR $hasMargin (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+          # SIGTERM closes the ports at once, so the Service has to drop the pod first.
+          lifecycle: {preStop: {sleep: {seconds: 2}}}
+          {{- end }}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           resources: {{- include "rocketmqtt.resources" . | nindent 12 }}
           volumeMounts:
