@@ -31,3 +31,9 @@ func (n *Node) ReloadsKeyPairs() bool { return len(n.auth.identities) > 0 || n.c
 
 // RocketMQOf returns the store of a node of a cluster.
 func RocketMQOf(n *Node) *rocketmq.Store { return n.rocketmq }
+
+// Probe returns the results of /healthz and /readyz.
+func (n *Node) Probe() (liveness, readiness error) {
+	o := n.exporterOptions()
+	return o.Alive(), o.Ready()
+}

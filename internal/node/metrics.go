@@ -26,7 +26,7 @@ func (n *Node) openExporter(ctx context.Context) error {
 
 func (n *Node) exporterOptions() metrics.Options {
 	return metrics.Options{
-		Snapshot: n.snapshot, Problems: n.exportedProblems, Alive: n.checkLiveness, Ready: n.checkReadiness, Warnings: n.warnings,
+		Snapshot: n.snapshot, Problems: n.exportedProblems, Alive: n.checkLiveness, Ready: n.checkInService, Warnings: n.warnings,
 		Address: n.cfg.Cluster.LocalAddress, Balancers: n.cfg.AllBalancers(),
 		Log: throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
 	}

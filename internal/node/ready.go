@@ -59,7 +59,16 @@ func (n *Node) checkLiveness() error {
 	return nil
 }
 
-// checkReadiness returns an error if load balancers should not send clients to this node.
+// checkInService returns an error if load balancers should not send clients to this node.
+func (n *Node) checkInService() error {
+	err := n.checkReadiness()
+	if c := n.console.cluster.Load(); err == nil && c != nil {
+		return c.CheckInService()
+	}
+	return err
+}
+
+// checkReadiness returns an error if this node cannot serve new clients.
 func (n *Node) checkReadiness() error {
 	if err := n.unwritable.Load(); err != nil {
 		return err

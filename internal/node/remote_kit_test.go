@@ -122,6 +122,8 @@ func (n *operatedNode) run(line string) string {
 		Storage  ctl.Storage  `cmd:""`
 		Settings ctl.Settings `cmd:""`
 		Stats    ctl.Stats    `cmd:""`
+		Nodes    ctl.Nodes    `cmd:""`
+		Status   ctl.Status   `cmd:""`
 		LogLevel ctl.LogLevel `cmd:""`
 	}
 	parsed, parseErr := kong.Must(&model).Parse(strings.Fields(line))

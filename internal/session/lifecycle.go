@@ -24,8 +24,8 @@ const (
 	// phaseFlushing means that a throttled client was taken over. The packets that it has already
 	// sent are handled without the rate limit, for at most flushTime.
 	phaseFlushing
-	// phaseDraining means that the node is shutting down. Nothing is read or delivered, but the
-	// client gets its DISCONNECT only after its session has been stored.
+	// phaseDraining means that the node is shutting down or being drained. Nothing is read or
+	// delivered, but the client gets its DISCONNECT only after its session has been stored.
 	phaseDraining
 	// phaseEnded means that nothing more is sent.
 	phaseEnded

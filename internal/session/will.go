@@ -62,8 +62,8 @@ func refusedWill(p *mqtt.Connect, about []any) *mqtt.Error {
 
 // willAtEnd decides what happens to the will when the connection ends. due is the time to publish
 // the will, in Unix milliseconds. It can also be store.Immediately, or 0 if there is no will to
-// publish. inGrace means that the node is shutting down, so the will is canceled if the client
-// reconnects before the will is due.
+// publish. inGrace means that the node is shutting down or being drained, so the will is canceled
+// if the client reconnects before the will is due.
 func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer

@@ -14,6 +14,7 @@ type Cluster struct {
 	exchange *peers.Exchange // nil without Options.Channel
 	membership
 	comparer comparer
+	drainer  drainer
 	// The searches are separate, so that viewers cannot use up the limit of an operator's actions.
 	readSearch, actionSearch connectionSearch
 }
@@ -47,6 +48,8 @@ func (c *Cluster) start(a *Admin) {
 func (c *Cluster) Close(ctx context.Context) {
 	if c.exchange != nil {
 		c.stopping.Store(true)
+		c.endDrain()
+		c.drainer.running.Wait()
 		c.stopWatching()
 		c.comparer.close()
 		c.exchange.Close(ctx)

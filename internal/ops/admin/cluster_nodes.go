@@ -60,6 +60,11 @@ func (c *Cluster) watchNodes(ctx context.Context) {
 
 func (c *Cluster) announceStop() {
 	c.stopping.Store(true)
+	c.endDrain() // the shutdown disconnects the remaining devices
+	c.announce()
+}
+
+func (c *Cluster) announce() {
 	if c.exchange != nil {
 		c.exchange.Announce()
 	}

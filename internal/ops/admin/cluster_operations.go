@@ -17,6 +17,9 @@ func remoteOperations() []remoteOperation {
 		opEvents, opStartTrace, opStopTrace, opTraces, opReceivers,
 		opStorage, opQueues, opSeries, opTopTopics, opLogLevel,
 
+		// Drains
+		opStanding, opDrain, opCancelDrain,
+
 		// Settings
 		opSharedSettings,
 	}

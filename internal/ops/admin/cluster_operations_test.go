@@ -52,6 +52,7 @@ func TestOperationsNeedTheRightsOfTheirRoutes(t *testing.T) {
 		opBridges.name: "get /bridges", opDiscardSetAside.name: "delete /bridge/set-aside",
 		opStartTrace.name: "post /follow", opStopTrace.name: "delete /follow", opTraces.name: "get /follow",
 		opEvents.name: "get /events", opLogLevel.name: "post /log-level", opSharedSettings.name: "get /nodes",
+		opStanding.name: "get /nodes", opDrain.name: "post /nodes/drain", opCancelDrain.name: "delete /nodes/drain",
 		opStorage.name: "get /storage", opQueues.name: "get /queues", opSeries.name: "get /history", opTopTopics.name: "get /topics/top",
 	}
 	var document struct {

@@ -54,8 +54,11 @@ func (c *Cluster) Overview() (Overview, []Node) {
 	now, channelErr := time.Now(), c.channelErr()
 	nodes := []Node{{Name: o.Node, ID: c.self().ID, NodeName: o.Node, Self: true, State: NodeRunning, NodeReport: c.report(&o)}}
 	nodes[0].Comparison = c.Comparison()
+	o.Drain = nodes[0].Drain
 	if nodes[0].isImpaired() {
 		nodes[0].State = NodeImpaired
+	} else if o.Drain != nil {
+		nodes[0].State = NodeDraining
 	}
 	for i := range others {
 		nodes = append(nodes, others[i].describe(channelErr, now))
@@ -95,7 +98,7 @@ func (e *rosterEntry) describe(channelErr error, now time.Time) Node {
 		n.Announced, n.Stale = &e.heardAt, !e.isAnnouncing(now)
 	}
 	if n.Stale {
-		n.Health = ""
+		n.Health, n.Drain = "", nil
 	}
 	return n
 }

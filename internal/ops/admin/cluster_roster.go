@@ -16,6 +16,7 @@ type NodeState string
 // The values of NodeState. docs/rocketmq/nodes.md explains them.
 const (
 	NodeRunning  NodeState = "running"
+	NodeDraining NodeState = "draining"
 	NodeStopping NodeState = "stopping"
 	NodeImpaired NodeState = "impaired"
 	NodeTooOld   NodeState = "old"
@@ -265,9 +266,13 @@ func (e *rosterEntry) state(now time.Time) NodeState {
 		return NodeSilent
 	case e.status.Stopping:
 		return NodeStopping
+	case e.status.Drain != nil:
+		return NodeDraining
 	}
 	return NodeRunning
 }
+
+const tooOldToAnswer = "it is too old to answer"
 
 // obstacle returns why the node is not expected to answer, or "". channelErr is the result of this
 // node's store.Channel.Err.
@@ -278,7 +283,7 @@ func (e *rosterEntry) obstacle(channelErr error, now time.Time) string {
 	case state == nodeStopped || e.closed:
 		return "it has stopped"
 	case state == NodeTooOld:
-		return "it is too old to answer"
+		return tooOldToAnswer
 	case e.isFresh(now):
 		return ""
 	case channelErr != nil:

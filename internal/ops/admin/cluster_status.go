@@ -27,6 +27,7 @@ type NodeReport struct {
 	Problems        []Problem  `json:"problems,omitempty" doc:"The node's problems, which may be shortened. They have no response and no link."`
 	ProblemsOmitted int        `json:"problemsOmitted,omitempty" doc:"The number of further problems, which the node's own GET /overview lists."`
 	Load            *Load      `json:"load,omitempty" doc:"The node's counts and rates."`
+	Drain           *Drain     `json:"drain,omitempty" doc:"Present while the node is being drained. It then fails /readyz, which does not affect its health."`
 	SettingsDigest  string     `json:"settingsDigest,omitempty" doc:"A digest of the node's settings and permissions that must agree. Nodes with different digests still agree if one of them only has further keys."`
 }
 
@@ -78,7 +79,7 @@ func (a *Admin) sampleForStatus() sample {
 }
 
 func (c *Cluster) report(o *Overview) NodeReport {
-	r := NodeReport{Version: o.Version, Started: &o.Started, Load: new(o.load)}
+	r := NodeReport{Version: o.Version, Started: &o.Started, Load: new(o.load), Drain: c.drainer.get()}
 	r.Console, r.ConsoleLocal = c.local.opts.Console, c.local.opts.ConsoleLocal
 	r.SettingsDigest = c.local.sharedSettings().Digest
 	if !c.stopping.Load() { // a node that stops refuses clients, which is not a problem
@@ -173,6 +174,9 @@ func parseStatus(encoded []byte) (s status, ok bool) {
 	}
 	if !slices.Contains([]string{HealthOK, HealthWarning, HealthCritical}, s.Health) {
 		s.Health = ""
+	}
+	if s.Drain != nil && s.Drain.Phase != drainWaiting && s.Drain.Phase != drainDone {
+		s.Drain.Phase = drainMoving
 	}
 	if s.Load != nil {
 		for _, rate := range s.Load.Rates.perSecond() {

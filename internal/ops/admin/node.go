@@ -16,7 +16,7 @@ type Node struct {
 	Seen *time.Time `json:"seen,omitempty" doc:"When this node last read a heartbeat of the other node."`
 
 	NodeName  string     `json:"nodeName,omitempty" doc:"The node's name, which other nodes may have too. Absent if it is not known."`
-	State     NodeState  `json:"state,omitempty" enum:"running,stopping,impaired,old,silent,dead" doc:"impaired: it leaves its clients to the other nodes. old: its version is too old to answer. silent: it is alive, but its announcements do not arrive. dead: its heartbeats timed out within the last hour. Absent on a standalone broker."`
+	State     NodeState  `json:"state,omitempty" enum:"running,draining,stopping,impaired,old,silent,dead" doc:"draining: an operator has taken it out of the load balancer. impaired: it leaves its clients to the other nodes. old: its version is too old to answer. silent: it is alive, but its announcements do not arrive. dead: its heartbeats timed out within the last hour. Absent on a standalone broker."`
 	Reason    string     `json:"reason,omitempty" doc:"Why the node cannot be asked. For this node, why its knowledge of the others may be out of date."`
 	Announced *time.Time `json:"announced,omitempty" doc:"When this node received the other node's last announcement."`
 	Stale     bool       `json:"stale,omitempty" doc:"The load and the problems are no longer current, and are not in the totals."`

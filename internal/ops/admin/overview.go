@@ -33,6 +33,7 @@ type Overview struct {
 
 	Rates Rates `json:"rates" doc:"This node's recent traffic."`
 
+	Drain   *Drain         `json:"drain,omitempty" doc:"Present while the node is being drained. It then fails /readyz, which does not affect its health."`
 	Cluster *ClusterTotals `json:"cluster,omitempty" doc:"The totals of all nodes. Absent on a standalone broker."`
 
 	load Load

@@ -216,8 +216,9 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 			for method, op := range map[string]*huma.Operation{
 				http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 			} {
-				// Downloads, streams, requests and single delayed messages have their own tests.
-				if op == nil || op.Responses["200"].Content["application/json"] == nil || path == "/delayed/message" || path == "/request" {
+				// Downloads, streams and the following routes have their own tests.
+				hasOwnTest := path == "/delayed/message" || path == "/request" || path == "/nodes/drain"
+				if op == nil || op.Responses["200"].Content["application/json"] == nil || hasOwnTest {
 					continue
 				}
 				key := method + " " + path

@@ -28,6 +28,7 @@ func auditCases() map[string]auditCase {
 		"POST /follow":            {`{"filter":"a"}`, "follow", "a", "done"},
 		"POST /import":            {"", "import", "sessions and retained messages", noTransfer},
 		"POST /log-level":         {`{}`, "raise log level", "debug for 10m0s", "done"},
+		"POST /nodes/drain":       {`{"node":"a"}`, "drain node", "a", "a standalone broker"},
 		"POST /publish":           {`{"topic":"a"}`, "publish", "a", "done"},
 		"POST /request":           {`{"topic":"a/{id}","timeout":0.01}`, "request", "a/{id}", "no reply"},
 		"POST /retire":            {`{"broker":"a","to":"b"}`, "retire broker", `"a" to "b": waiting`, "done"},
@@ -46,6 +47,7 @@ func auditCases() map[string]auditCase {
 		"DELETE /delayed/message":  {"id=7", "cancel delayed message", "7", "no such delayed message"},
 		"DELETE /follow":           {"client=c&filter=a", "follow no longer", "c a", "done"},
 		"DELETE /log-level":        {"", "reset log level", "logLevel", "done"},
+		"DELETE /nodes/drain":      {"node=a", "cancel drain", "a", "a standalone broker"},
 		"DELETE /retained":         {"filter=a&expect=2", "clear retained messages", "a (2)", "unexpected number"},
 		"DELETE /users":            {"username=v", "delete user", "v", "user not found"},
 	}

@@ -65,6 +65,7 @@ func New(a *admin.Admin, log *slog.Logger) *API {
 	api.eventRoutes()
 	api.traceRoutes()
 	api.logLevelRoutes()
+	api.drainRoutes()
 	api.backupRoutes()
 	api.banRoutes()
 	api.userRoutes()

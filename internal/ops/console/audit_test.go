@@ -24,23 +24,25 @@ func findForms(t *testing.T) (paths []string) {
 // Every form leaves one record, with the same words as its counterpart in the API.
 func TestEveryFormIsAudited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := open(t, false)
+		b := openWith(t, false, clustered)
 		cases := map[string]struct{ form, action, about string }{
-			"/publish":           {"topic=a", "publish", "a"},
-			"/follow":            {"filter=a", "follow", "a"},
-			"/follow/end":        {"client=c", "follow no longer", "c"},
-			"/client/disconnect": {"id=c", "disconnect", "c"},
-			"/client/delete":     {"id=c", "delete session", "c"},
-			"/rewind":            {"kind=session&name=c&to=1h", "rewind", `session "c" to "1h"`},
-			"/bans/add":          {"key=user:u&seconds=0", "ban user", "u"},
-			"/bans/lift":         {"kind=user&value=u", "lift ban of user", "u"},
-			"/bridges/discard":   {"name=b", "discard bridge messages", `0 of "b" with filter ""`},
-			"/users/import":      {"", "import users", "a file"},
-			"/delayed/cancel":    {"id=7", "cancel delayed message", "7"},
-			"/retained/clear":    {"filter=a&expect=2", "clear retained messages", "a (2)"},
-			"/users/set":         {"username=u&revision=" + b.node.Admin().UserRevision("u"), "set user", "u"},
-			"/users/end-old":     {"username=u", "end old passwords", "u"},
-			"/users/delete":      {"username=v", "delete user", "v"},
+			"/publish":            {"topic=a", "publish", "a"},
+			"/follow":             {"filter=a", "follow", "a"},
+			"/follow/end":         {"client=c", "follow no longer", "c"},
+			"/client/disconnect":  {"id=c", "disconnect", "c"},
+			"/client/delete":      {"id=c", "delete session", "c"},
+			"/nodes/drain":        {"node=n", "drain node", "n"},
+			"/nodes/drain/cancel": {"node=n", "cancel drain", "n"},
+			"/rewind":             {"kind=session&name=c&to=1h", "rewind", `session "c" to "1h"`},
+			"/bans/add":           {"key=user:u&seconds=0", "ban user", "u"},
+			"/bans/lift":          {"kind=user&value=u", "lift ban of user", "u"},
+			"/bridges/discard":    {"name=b", "discard bridge messages", `0 of "b" with filter ""`},
+			"/users/import":       {"", "import users", "a file"},
+			"/delayed/cancel":     {"id=7", "cancel delayed message", "7"},
+			"/retained/clear":     {"filter=a&expect=2", "clear retained messages", "a (2)"},
+			"/users/set":          {"username=u&revision=" + b.node.Admin().UserRevision("u"), "set user", "u"},
+			"/users/end-old":      {"username=u", "end old passwords", "u"},
+			"/users/delete":       {"username=v", "delete user", "v"},
 		}
 		paths := findForms(t)
 		if len(paths) != len(cases) {

@@ -67,6 +67,8 @@ func New(o Options) *Console {
 	c.handleView("/storage", c.storage)
 	if !c.Admin.Cluster().IsStandalone() {
 		c.handleView(nodesPath, c.nodes)
+		c.handleDestructive(drainPath, c.confirmDrain, c.drain)
+		c.handleAction(cancelDrainPath, c.cancelDrain)
 	}
 	c.handleView("/settings", c.settings)
 	c.handle("GET /docs/{page...}", operator.ViewUsers, c.manual) // every role that has a page

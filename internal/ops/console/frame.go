@@ -34,6 +34,9 @@ type frame struct {
 var notes = map[string]string{
 	"disconnected":  "The client was disconnected.",
 	"deleted":       "The session was deleted.",
+	"draining":      "The drain has started.",
+	"nosurplus":     "The node has no surplus of devices, so nothing is moved.",
+	"undrained":     "The node is no longer being drained.",
 	"rewound":       "The rewind succeeded.",
 	"published":     "The message was published.",
 	"unretained":    "The message was published but not retained, because there are too many retained messages.",

@@ -21,10 +21,10 @@ func (c *Console) nodes(*http.Request) (page, error) {
 	return &nodesPage{overview, nodes}, nil
 }
 
-func (p *nodesPage) render(bool) content {
+func (p *nodesPage) render(isOperator bool) content {
 	t := p.Cluster
 	return content{title: "Nodes", menu: nodesPath, body: group(el("h1", "Nodes"), el("div#live-nodes", live(),
-		el("p.faint.total", t.Summary(), "."), clusterNotices(t), nodeTable(p.Nodes, true),
+		el("p.faint.total", t.Summary(), "."), clusterNotices(t), nodeTable(p.Nodes, true, isOperator),
 		differencesSection(t.Comparison),
 		each(p.Nodes, nodeProblems),
 		remedy("p.foot", "See docs/rocketmq/nodes.md for the states."),
@@ -48,12 +48,13 @@ func clusterNotices(t *admin.ClusterTotals) node {
 		when(settingsDiffer(t), el("p.banner.look", el("a", href(nodesPath+"#differences"), "Settings differ between the nodes"), ".")))
 }
 
-func nodeTable(nodes []admin.Node, withDetails bool) node {
-	columns := group(headings("Node", "State"), numberHeadings("Devices", "In", "Out"), when(withDetails, headings("Version", "Console")))
-	return table("table.list.inline.nodes", columns, each(nodes, func(n *admin.Node) node { return nodeRow(n, withDetails) }))
+func nodeTable(nodes []admin.Node, withDetails, withActions bool) node {
+	columns := group(headings("Node", "State"), numberHeadings("Devices", "In", "Out"), when(withDetails, headings("Version", "Console")),
+		when(withActions, unlabeled("Actions")))
+	return table("table.list.inline.nodes", columns, each(nodes, func(n *admin.Node) node { return nodeRow(n, withDetails, withActions) }))
 }
 
-func nodeRow(n *admin.Node, withDetails bool) node {
+func nodeRow(n *admin.Node, withDetails, withActions bool) node {
 	clients, in, out := group("–"), "–", "–"
 	var started node
 	if l := n.Load; l != nil && !n.Stale {
@@ -73,7 +74,8 @@ func nodeRow(n *admin.Node, withDetails bool) node {
 		el("td.who", el("b.name", cmp.Or(n.NodeName, n.ID)), when(n.Self, " ", tag("this node")),
 			when(withDetails && n.NodeName != "", el("small", n.ID))),
 		el("td.whole", nodeState(n)), numberCell("Devices", clients), numberCell("In", in), numberCell("Out", out),
-		when(withDetails, cell("Version", el("span", cmp.Or(n.Version, "–"), started)), cell("Console", console)))
+		when(withDetails, cell("Version", el("span", cmp.Or(n.Version, "–"), started)), cell("Console", console)),
+		when(withActions, el("td", drainButton(n))))
 }
 
 func nodeState(n *admin.Node) node {
@@ -81,6 +83,7 @@ func nodeState(n *admin.Node) node {
 	switch {
 	case n.State == admin.NodeDead || n.State == admin.NodeImpaired:
 		badge = el("span.state.ill", n.State.Text())
+	case n.State == admin.NodeDraining && n.Health == admin.HealthOK: // neither good nor bad
 	case n.Health == admin.HealthOK:
 		badge = el("span.state.online", "healthy")
 	case n.Health != "":
@@ -96,7 +99,7 @@ func nodeState(n *admin.Node) node {
 	}
 
 	remark := either(n.State == admin.NodeTooOld, "upgrade it, or use its own console", n.Reason)
-	return el("span", badge, when(!n.Self, sentence("small", remark)), last)
+	return el("span", badge, when(!n.Self, sentence("small", remark)), sentence("small", n.Drain.Text()), last)
 }
 
 func nodeProblems(n *admin.Node) node {

@@ -59,7 +59,7 @@ func (p *overviewPage) figures() node {
 func (p *overviewPage) nodes() node {
 	return el("section#cluster",
 		el("div.head", el("h2", p.Cluster.Summary()), el("a.aside", href(nodesPath), "Details of the nodes")),
-		clusterNotices(p.Cluster), nodeTable(p.Nodes, false))
+		clusterNotices(p.Cluster), nodeTable(p.Nodes, false, false))
 }
 
 // welcome shows the next step on a broker that has no devices.

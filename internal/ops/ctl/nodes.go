@@ -11,7 +11,8 @@ import (
 
 // Nodes holds the nodes commands.
 type Nodes struct {
-	List nodesList `cmd:"" default:"withargs" aliases:"ls" help:"List the nodes that share the store (the default)."`
+	List  nodesList  `cmd:"" default:"withargs" aliases:"ls" help:"List the nodes that share the store (the default)."`
+	Drain nodesDrain `cmd:"" help:"Move devices off a node, to even out the cluster or to take the node out of service."`
 }
 
 type nodesList struct{}
@@ -55,6 +56,7 @@ func (e *Env) printCluster(nodes []admin.Node, shown []admin.Problem) error {
 		n := &nodes[i]
 		t.add(nodeCells(n)...)
 		d.add("Note", when(n.Reason != "" && n.State != admin.NodeTooOld, n.Ref().Label()+": "+n.Reason))
+		d.add("Draining", when(n.Drain != nil, n.Ref().Label()+": "+n.Drain.Text()))
 		if n.Stale && n.Load != nil {
 			d.addf("  Last report", "%s ago, with %s", age(n.Announced), termtext.Plural(n.Load.Clients, "client"))
 		}

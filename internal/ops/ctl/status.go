@@ -46,6 +46,7 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	}
 	var d details
 	d.add("Health", health)
+	d.add("Draining", o.Drain.Text())
 	for _, p := range o.Problems {
 		d.add("Problem", join(": ", p.Name, p.Text))
 		d.add("  Response", p.Response)
