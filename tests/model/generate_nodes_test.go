@@ -63,4 +63,17 @@ func (g *generator) operateCluster(nodes int) {
 	}
 }
 
+// addDrains follows some of the operator's looks at a client with the drain of a node.
+func (g *generator) addDrains(seed uint64) {
+	g.Rand = rand.New(rand.NewPCG(seed, 0xd7a1))
+	steps := g.script
+	g.script = nil
+	for _, s := range steps {
+		g.script = append(g.script, s)
+		if s.verb() == "show" && g.chance(40) {
+			g.add("drain", g.oneNodeOf(3))
+		}
+	}
+}
+
 func (g *generator) oneNodeOf(nodes int) string { return fmt.Sprint("node=", g.IntN(nodes)) }

@@ -127,6 +127,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 		{"isolation", 40, 0, (*generator).addIsolation},
 		{"max-expiry", 25, 0, (*generator).addMaxExpiry},
 	})
+	g.addDrains(seed)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

@@ -136,6 +136,8 @@ type connection struct {
 	ended  span // contains the moment at which the broker saw the end
 	ending ending
 	reason mqtt.ReasonCode // in the broker's DISCONNECT
+
+	drained bool // it was open when a drain of its node began to disconnect clients
 }
 
 type ending int

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // membership is what the nodes of a cluster did, and what they said about each other.
@@ -117,6 +118,56 @@ func (b *broker) survey() {
 	for _, p := range b.nodes {
 		p.listNodes()
 		p.listClients("/clients?listener=tcp") // only their nodes know their listeners
+	}
+}
+
+// currentID identifies the node even while a killed one with its name is still listed.
+func (p *process) currentID() nodeID {
+	var entries []rosterEntry
+	p.w.must("list the nodes", p.get("/nodes", &entries))
+	return entries[0].ID
+}
+
+// drain moves all clients off the node. It returns while their wills are still within willGrace.
+func (p *process) drain() {
+	const balancerTime = 10 * time.Second
+	w, began := p.w, p.w.now()
+	if len(p.nodes) == 1 {
+		w.skip("there is no other node")
+		return
+	}
+
+	_, err := p.api("POST", "/nodes/drain", fmt.Appendf(nil, `{"node":%q,"keep":0,"seconds":1}`, p.currentID()))
+	isCalm := func() bool { return !p.disturbed(span{began, w.now()}) && !p.mayLackAnswers(span{began, w.now()}) }
+	if err != nil {
+		if isCalm() {
+			w.must("drain a node", err)
+		}
+		return
+	}
+
+	w.sleep(balancerTime - time.Millisecond)
+	moved := where(p.clients(), func(c *client) bool { return c.conn != nil && c.conn.node == p.current })
+	for _, c := range moved {
+		c.conn.drained = true
+	}
+	w.sleep(time.Second)
+	p.manage("DELETE", "/nodes/drain?node="+string(p.currentID()), "")
+	w.sleep(time.Second) // for the last sessions to be stored
+
+	for _, l := range w.logins {
+		if l.node == &p.machine && began+balancerTime <= l.ended && l.ended <= w.now() {
+			l.drained = true
+		}
+	}
+	for _, c := range moved {
+		if c.conn == nil || c.stalled != never {
+			continue
+		}
+		c.conn.drained = false
+		if isCalm() {
+			w.abort("client not drained", "%s is still connected", c.name)
+		}
 	}
 }
 

@@ -85,20 +85,24 @@ func (o *oracle) fateOfWill(m *message) (f fate) {
 	blind := d.site.disturbed(c.ended.widen(d.site.lag()))
 	delay := min(m.delay, c.session.expiry)
 	f.published = span{c.earliestEnd() + delay, o.settled(d.site, c.ended.to)}
-	if blind || delay > 0 {
+	if blind || delay > 0 || c.drained {
 		f.published.to = o.settled(d.site, d.site.faults.afterGap(f.published.to+delay, willGrace+timerSlack))
 	}
 	kicked := slices.Concat(d.kicks, d.bans).overlaps(c.ended.widen(time.Second)) || o.mayBeRevoked(c)
+	inGrace := c.drained && c.ending == closed && c.ended.from == c.ended.to && !blind && !kicked
+	if inGrace {
+		f.published.from = max(f.published.from, c.ended.from+willGrace-d.site.lag())
+	}
 	f.accepted = c.ending != disconnected && c.ended.to != never && !d.site.migrations.overlaps(span{c.ended.from, f.published.to})
 	f.rejected = c.ending == disconnected && !blind && !kicked && c.ended.from == c.ended.to
 	for _, next := range d.connections[slices.Index(d.connections, c)+1:] {
 		if next.opened.from > f.published.to {
 			break
 		}
-		f.accepted = f.accepted && !blind && delay == 0
+		f.accepted = f.accepted && !blind && delay == 0 && !c.drained
 		f.rejected = f.rejected && next.opened.from > c.ended.to // or else it races with DISCONNECT
 		// The end of the session ends the delay.
-		if next.session != c.session {
+		if next.session != c.session && (!inGrace || m.delay > 0) {
 			f.published.from = min(f.published.from, next.opened.from)
 		}
 		if next.session != nil { // the will is published before CONNACK, or not at all

@@ -174,7 +174,8 @@ func (o *oracle) checkConnections(d *device) {
 			o.checkBans(d, c)
 			o.checkStoredUser(c)
 			stalled := c.ended.from < c.ended.to
-			if c.ending == closed && !barred && !stalled && !d.kicks.overlaps(c.ended.widen(d.site.lag())) && !o.impaired(d.site, c.ended) {
+			byOperator := c.drained || d.kicks.overlaps(c.ended.widen(d.site.lag()))
+			if c.ending == closed && !barred && !stalled && !byOperator && !o.impaired(d.site, c.ended) {
 				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
 			}
 		case c.ending != closed || barred || d.site.mayRefuse(c):

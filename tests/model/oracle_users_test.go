@@ -293,7 +293,7 @@ func (o *oracle) checkEndOfLogin(l *login) {
 	if l.ended == never || o.hashedTwice(l) || !o.validity(l, o.windowOf(span{max(l.opened.from, l.ended-userLag), l.ended})).always {
 		return
 	}
-	if (l.disconnect != nil && l.disconnect.Code == mqtt.NotAuthorized) || !o.impaired(o.sites[0], at(l.ended)) {
+	if (l.disconnect != nil && l.disconnect.Code == mqtt.NotAuthorized) || (!l.drained && !o.impaired(o.sites[0], at(l.ended))) {
 		o.report("user disconnected without cause", "%v, at %v", l, l.ended)
 	}
 }

@@ -17,7 +17,7 @@ type pair struct{ step, with string }
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path,break-clock"
-	clusterSteps    = clusterFaults + ",promote,lose-users,show," + compactionSteps
+	clusterSteps    = clusterFaults + ",promote,lose-users,show,drain," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 

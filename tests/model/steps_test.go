@@ -59,6 +59,7 @@ import (
 //	age                                   write retained history, and wait until new nodes skip it
 //	truncate-retained [broker=N] [back=N] lose the last messages of each queue of the retained log
 //	truncate-retained crash [wipe]        also crash one of several nodes at that moment
+//	drain                                 move all clients off a node, which then returns
 //	stop-node [crash]                     continue without the last node
 //	return-node [skips]                   start it again, and read its retained messages; with
 //	                                      skips, it must not have read the history of age
@@ -87,6 +88,8 @@ func (w *world) dispatch(s step) {
 		w.diagnose(s)
 	case "restart", "crash":
 		b.node(s).restart(s)
+	case "drain":
+		b.node(s).drain()
 	case "doom":
 		b.node(s).doom(s)
 	case "restore":

@@ -69,6 +69,7 @@ type login struct {
 	connack            *mqtt.Connack
 	disconnect         *mqtt.Disconnect
 	ended              instant
+	drained            bool // a drain of its node has ended it
 
 	socket *memnet.Socket
 	input  []byte
