@@ -196,7 +196,7 @@ func (t *transferFlags) print(w io.Writer, verb string, r *transfer.Report) erro
 			"if the store has lost them since, or is a different one, pass --again\n"
 	}
 	if r.UsersKept > 0 {
-		text += "skipped " + countOf(r.UsersKept, "user") + " of which this broker has the same or a newer version\n"
+		text += "this broker already has " + countOf(r.UsersKept, "user") + " of the file, in the same or a newer version\n"
 	}
 	_, err := io.WriteString(w, text+formatLeftOut(r))
 	return err

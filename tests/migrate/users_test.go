@@ -77,7 +77,7 @@ func TestSampleWithUsers(t *testing.T) {
 					t.Errorf("exported %s", got)
 				}
 			}
-			n.expect(0, []string{"import", sampleWithUsers}, "skipped 6 users")
+			n.expect(0, []string{"import", sampleWithUsers}, "already has 6 users")
 			for _, login := range [][2]string{
 				{"csv:prefix", "one"},
 				{"csv:bcrypt", "four"},
@@ -103,7 +103,7 @@ func TestImportNeverUndoesARevocation(t *testing.T) {
 	before := a.save("export")
 	a.revoke("pump-1")
 	broker.MustCall(t, a.api, http.MethodPost, "/users", `{"username":"pump 2","password":"newer"}`)
-	a.expect(0, []string{"import", "--again", before}, "left out 1 user", "pump-1", "skipped 2 users")
+	a.expect(0, []string{"import", "--again", before}, "left out 1 user", "pump-1", "already has 2 users")
 	a.expectLogin(false, "pump-1", "first")
 	a.expectLogin(true, "pump 2", "newer")
 
