@@ -327,7 +327,7 @@ func clusterKeys() []Key {
 			func(c *Config) *string { return &c.Cluster.SystemTopicPrefix },
 			"Prefix of the RocketMQ topics that hold sessions, retained messages and topic names. "+
 				"Nodes with the same prefix form one cluster. "+
-				"To run two installations on one RocketMQ, give each its own prefix, such as MQTT_SYS_STAGING_."),
+				"Clusters with different prefixes still share messages. To separate those too, as for staging, use rocketmqNamespace."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
 			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic. "+
 				"That is the case if the name is not valid in RocketMQ, maxFirstTopics has been reached, "+

@@ -12,6 +12,21 @@ import (
 // the configuration, whereas a relative dataDir depends on the working directory.
 const ConfDirVariable = "${confDir}"
 
+// StateDirVariable stands for the result of StateDir at the start of a path.
+const StateDirVariable = "${stateDir}"
+
+// StateDir returns a data directory that belongs to an absolute conf directory, but is outside it.
+// It depends on nothing else, so that a service and a command agree on it.
+func StateDir(conf string) string {
+	if name, ok := strings.CutPrefix(conf, "/etc/"); ok {
+		return filepath.Join("/var/lib", name, "data")
+	}
+	return conf + "-data"
+}
+
+// IsPath reports whether the key's value is the path of a file or a directory.
+func (k *Key) IsPath() bool { return k.isPath }
+
 // shellSyntax matches the parts of a path that a shell would replace.
 var shellSyntax = regexp.MustCompile(`^~[\w.-]*|\$\{?[A-Za-z_]\w*\}?|%[A-Za-z_]\w+%`)
 
@@ -37,12 +52,19 @@ func resolve(dir, path string) string {
 
 // expandPath returns the path that the value of a key means.
 func (o *Options) expandPath(key, value string) (string, error) {
-	if rest, ok := cutFirstElement(unquoted(value), ConfDirVariable); ok {
+	for _, variable := range []string{ConfDirVariable, StateDirVariable} {
+		rest, ok := cutFirstElement(unquoted(value), variable)
+		if !ok {
+			continue
+		}
 		if o.ConfDir == "" {
-			return value, errors.New(ConfDirVariable + " requires --conf with a directory")
+			return value, errors.New(variable + " requires --conf with a directory")
 		}
 		// Links are resolved, so that ".." means the same under every name of the directory.
 		dir, err := realPath(o.ConfDir)
+		if variable == StateDirVariable {
+			dir = StateDir(dir)
+		}
 		return filepath.Join(dir, rest), err
 	}
 

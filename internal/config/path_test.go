@@ -60,3 +60,13 @@ func TestDataDirFollowsConfDir(t *testing.T) {
 		t.Errorf("without a conf directory: %v", err)
 	}
 }
+
+func TestStateDir(t *testing.T) {
+	for conf, want := range map[string]string{
+		"/etc/rocketmqtt": "/var/lib/rocketmqtt/data", "/etc/mqtt/b": "/var/lib/mqtt/b/data", "/srv/etc/a": "/srv/etc/a-data",
+	} {
+		if got := StateDir(conf); got != want {
+			t.Errorf("%s: got %s, want %s", conf, got, want)
+		}
+	}
+}
