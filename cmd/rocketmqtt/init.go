@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/setup"
 )
@@ -21,18 +22,21 @@ type initCommand struct {
 	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory for the files. Default: that of the installed service if root runs the command, otherwise ./conf."`
 	DataDir string   `placeholder:"DIR" xor:"data" help:"Data directory. Default: that of the installed service, ./data for ./conf, and otherwise data in the conf directory."`
 	Host    []string `placeholder:"NAME" help:"A name or IP address that clients connect to, besides this machine's own. May be repeated."`
+	Namesrv []string `placeholder:"HOST:PORT" xor:"data" sep:"none" help:"Set up a cluster on the RocketMQ with this name server. May be repeated. If DIR holds a standalone broker, the cluster gets its CA and passwords, in DIR-cluster."`
 	User    string   `placeholder:"NAME" xor:"user" help:"Name of the first MQTT user, which may use all topics. Default: app."`
 	Plain   bool     `xor:"plain" help:"Also serve MQTT without TLS on port 1883, for devices that cannot use TLS."`
 	Renew   bool     `xor:"data,user,plain" help:"Only issue the certificate again under the same CA, and add any new names and addresses."`
-	CAKey   string   `name:"ca-key" placeholder:"FILE" help:"Where the CA's private key is kept. Default: ca.key beside the other files."`
+	CAKey   string   `name:"ca-key" placeholder:"FILE" help:"Where the CA's private key is kept. Default: ca.key beside the other files, or DIR-ca.key for a new cluster."`
 	JSON    bool     `name:"json" help:"Print JSON."`
 
-	service *service // nil unless Conf is that of the installed service
+	service     *service // nil unless Conf is that of the installed service
+	nameServers string   // Namesrv, as a value of NAMESRV_ADDR
 }
 
 const (
 	defaultConfDir = "conf"
 	defaultUser    = "app"
+	alreadySetUp   = "is already set up, so nothing was changed"
 )
 
 // Help returns the text that is printed after the usage line.
@@ -56,6 +60,8 @@ func (c *initCommand) run(stdout, stderr io.Writer) (code int) {
 		err = usageError("only systemd can resolve %s in the service's unit; name the directories with --conf and --data-dir", c.Conf)
 	case c.Renew:
 		err = c.renew(stdout)
+	case c.isSetUp() && c.nameServers != "":
+		err = c.moveToCluster(stdout, stderr)
 	case c.isSetUp():
 		err = c.repeat(stdout)
 	default:
@@ -74,7 +80,10 @@ func (c *initCommand) checkFlags() (err error) {
 	if err := auth.CheckUserName(cmp.Or(c.User, defaultUser)); err != nil {
 		return fmt.Errorf("--user: %w", err)
 	}
-	return nil
+	if len(c.Namesrv) > 0 {
+		c.nameServers, err = parseNameServers(c.Namesrv)
+	}
+	return err
 }
 
 // chooseDir gives Conf and CAKey their absolute values.
@@ -88,7 +97,7 @@ func (c *initCommand) chooseDir(stderr io.Writer) {
 		printError(stderr, fmt.Errorf("note: using ./%s; for the installed service, run this command with sudo", defaultConfDir))
 	}
 	c.Conf = absolute(cmp.Or(c.Conf, defaultConfDir))
-	c.CAKey = absolute(cmp.Or(c.CAKey, c.path(setup.CAKeyFile)))
+	c.CAKey = absolute(cmp.Or(c.CAKey, c.defaultCAKey()))
 }
 
 func (c *initCommand) path(name string) string { return filepath.Join(c.Conf, name) }
@@ -119,6 +128,7 @@ func (c *initCommand) create(stdout, stderr io.Writer) (err error) {
 	c.User = cmp.Or(c.User, defaultUser)
 	result, err := setup.Generate(setup.Options{
 		DataDir: dataDirValue, Hosts: setup.Merge(c.Host, setup.MachineHosts()), User: c.User, Plain: c.Plain, Now: time.Now(),
+		NameServers: c.nameServers,
 	})
 	if err != nil {
 		return err
@@ -198,31 +208,63 @@ func (c *initCommand) repeat(stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	const unchanged = "is already set up, so nothing was changed"
+	if host := c.missingHost(d); host != "" {
+		remedy := "pass --renew"
+		if c.nameServers != "" {
+			remedy = "run rocketmqtt init --renew --conf " + termtext.ShellWord(c.Conf) + " --host " + termtext.ShellWord(host)
+		}
+		return fmt.Errorf("%s %s\nto add %s to the certificate, %s", c.Conf, alreadySetUp, host, remedy)
+	}
+	if c.nameServers != "" && c.nameServers != d.NameServers {
+		return fmt.Errorf("%s %s\nto use other name servers, edit NAMESRV_ADDR in its service.conf", c.Conf, alreadySetUp)
+	}
+	if err := c.checkPlain(d); err != nil {
+		return err
+	}
+	return c.print(stdout, d, fmt.Sprintf("%s %s.\n\n%s", c.Conf, alreadySetUp, c.formatRepeated(d)))
+}
+
+// missingHost returns the first --host that the certificate lacks, or "".
+func (c *initCommand) missingHost(d *setupDescription) string {
 	if i := slices.IndexFunc(c.Host, func(host string) bool { return !slices.Contains(d.Hosts, host) }); i >= 0 {
-		return fmt.Errorf("%s %s\nto add %s to the certificate, pass --renew", c.Conf, unchanged, c.Host[i])
+		return c.Host[i]
 	}
+	return ""
+}
+
+func (c *initCommand) checkPlain(d *setupDescription) error {
 	if c.Plain && d.PlainPort == 0 {
-		return fmt.Errorf("%s %s\nto serve MQTT without TLS, set mqttPort=1883 in service.conf", c.Conf, unchanged)
+		return fmt.Errorf("%s %s\nto serve MQTT without TLS, set mqttPort=1883 in service.conf", c.Conf, alreadySetUp)
 	}
-	return c.print(stdout, d, fmt.Sprintf("%s %s.\n\n%s", c.Conf, unchanged, c.formatRepeated(d)))
+	return nil
+}
+
+// issue returns the files of a new certificate from the existing CA.
+func (c *initCommand) issue() ([]setup.File, error) {
+	// The usual advice about a key that cannot be read is to share it with the broker.
+	key, err := os.Open(c.CAKey)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nrun this command on the host and as the user that ran init, "+
+			"and pass --ca-key if the key is elsewhere", err)
+	}
+	_ = key.Close() // nothing was read
+
+	files, err := setup.Renew(c.Conf, c.CAKey, setup.Merge(c.Host, setup.MachineHosts()), time.Now())
+	if err != nil {
+		return nil, fmt.Errorf("%w\nnothing was changed", err)
+	}
+	return files, nil
 }
 
 func (c *initCommand) renew(stdout io.Writer) error {
 	if _, err := os.Stat(c.path(setup.CAFile)); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s has no %s; pass the directory of the first rocketmqtt init as --conf", c.Conf, setup.CAFile)
 	}
-	// The usual advice about a key that cannot be read is to share it with the broker.
-	key, err := os.Open(c.CAKey)
+	files, err := c.issue()
 	if err != nil {
-		return fmt.Errorf("%w\nrun this command as the user that ran init, and pass --ca-key if you have moved the key", err)
+		return err
 	}
-	_ = key.Close() // nothing was read
 
-	files, err := setup.Renew(c.Conf, c.CAKey, setup.Merge(c.Host, setup.MachineHosts()), time.Now())
-	if err != nil {
-		return fmt.Errorf("%w\nnothing was changed", err)
-	}
 	dataDir, _ := c.source(c.Conf).dataDir() // without it, a new key is private
 	w := c.newWriter(dataDir)
 	if err := w.write(files, setup.CertFile); err != nil {
@@ -232,7 +274,14 @@ func (c *initCommand) renew(stdout io.Writer) error {
 	if err := c.describeCertificate(d); err != nil {
 		return err
 	}
-	return c.print(stdout, d, fmt.Sprintf("Wrote %s, which is valid until %s for:\n%s\n"+
+
+	text := fmt.Sprintf("Wrote %s, which is valid until %s for:\n%s\n"+
 		"A running broker uses it within seconds. Clients keep their CA file.\n",
-		c.path(setup.CertFile), d.Expires.Format(time.DateOnly), wrapList(d.Hosts)))
+		c.path(setup.CertFile), d.Expires.Format(time.DateOnly), wrapList(d.Hosts))
+	if full, err := c.describe(); err == nil && full.NameServers != "" {
+		for _, f := range files {
+			text += "Copy " + f.Name + " to every node.\n"
+		}
+	}
+	return c.print(stdout, d, text)
 }

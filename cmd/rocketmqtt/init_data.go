@@ -14,6 +14,11 @@ import (
 
 // chooseDataDir returns the absolute data directory of a new broker, and its value in service.conf.
 func (c *initCommand) chooseDataDir() (dir, value string, err error) {
+	if c.nameServers != "" {
+		dir, err = c.chooseClusterDirs()
+		return dir, config.StateDirVariable, err
+	}
+
 	s := c.source("")
 	if c.DataDir != "" {
 		s = &source{DataDir: c.DataDir}
@@ -46,9 +51,14 @@ func (c *initCommand) chooseDataDir() (dir, value string, err error) {
 
 // noteOtherStore names a used ./data that the new broker will not serve, such as the quick start's.
 func noteOtherStore(stderr io.Writer, d *setupDescription) {
-	if node.StoreMarker(defaultDataDir) != "" && !isSameFile(defaultDataDir, d.DataDir) {
-		printError(stderr, fmt.Errorf("note: the new broker does not use the sessions and messages in %s\n"+
-			"to keep them, run rocketmqtt backup FILE --data-dir %s, and restore it with --conf %s before the first start",
-			absolute(defaultDataDir), defaultDataDir, termtext.ShellWord(d.Conf)))
+	if node.StoreMarker(defaultDataDir) == "" || isSameFile(defaultDataDir, d.DataDir) {
+		return
 	}
+	save, load := "backup", "restore"
+	if d.NameServers != "" {
+		save, load = "export", "import"
+	}
+	printError(stderr, fmt.Errorf("note: the new broker does not use the sessions and messages in %s\n"+
+		"to keep them, run rocketmqtt %s FILE --data-dir %s, and %s it with --conf %s before the first start",
+		absolute(defaultDataDir), save, defaultDataDir, load, termtext.ShellWord(d.Conf)))
 }

@@ -21,11 +21,11 @@ type confWriter struct {
 
 // write creates the files. Only the one named replaceable may exist already.
 func (w *confWriter) write(files []setup.File, replaceable string) error {
-	if err := w.makeDir(w.dir); err != nil {
-		return err
-	}
 	for _, f := range files {
 		path := filepath.Join(w.dir, f.Name)
+		if err := w.makeDir(filepath.Dir(path)); err != nil {
+			return err
+		}
 		if f.Name == setup.CAKeyFile {
 			path = w.caKey
 		}

@@ -24,6 +24,8 @@ type setupDescription struct {
 	Hosts   []string  `json:"hosts"`
 	Expires time.Time `json:"expires"`
 
+	NameServers string `json:"nameServers,omitempty"`
+
 	Port      int    `json:"port,omitempty"`
 	PlainPort int    `json:"plainPort,omitempty"`
 	WebSocket string `json:"webSocket,omitempty"`
@@ -52,6 +54,9 @@ func (c *initCommand) describe() (*setupDescription, error) {
 		return nil, err
 	}
 	d := &setupDescription{Conf: c.Conf, DataDir: absolute(cfg.Store.DataDir)}
+	if cfg.Store.Type == config.StoreRocketMQ {
+		d.NameServers = strings.Join(cfg.RocketMQ.NameServers, ";")
+	}
 	if err := c.describeCertificate(d); err != nil {
 		return nil, err
 	}
@@ -93,7 +98,11 @@ func (c *initCommand) print(w io.Writer, d *setupDescription, text string) error
 func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) string {
 	text := fmt.Sprintf("Wrote the configuration to %s.\nThe data directory is %s.\n\n%s\n", d.Conf, d.DataDir, d.formatClients())
 	text += "Save the passwords now. They are not shown again.\n"
-	if !isKeyPrivate && c.CAKey == c.path(setup.CAKeyFile) {
+	what := "the broker"
+	if c.nameServers != "" {
+		what = "each node"
+		text += fmt.Sprintf("Only --renew needs the CA's key. Keep it private, and back it up:\n  %s\n%s", c.CAKey, c.formatCopying(d))
+	} else if !isKeyPrivate && c.CAKey == c.path(setup.CAKeyFile) {
 		text += fmt.Sprintf("The broker does not need the CA's key. Keep it where the broker's user cannot read it:\n  %s\n", c.CAKey)
 	}
 
@@ -113,9 +122,9 @@ func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) stri
 			start = "sudo systemctl restart " + serviceName
 		}
 	}
-	return text + fmt.Sprintf("\nNext, start the broker:\n  %s\nThen send a message, and enroll a device:\n"+
+	return text + fmt.Sprintf("\nNext, start %s:\n  %s\nThen send a message, and enroll a device:\n"+
 		"  rocketmqtt pub -h %s -p %d --cafile %s -u %s -P %s -t hello -m world\n  %s\n",
-		start, termtext.ShellWord(d.host()), d.Port, termtext.ShellWord(d.CAFile), termtext.ShellWord(d.User), d.Password, enroll)
+		what, start, termtext.ShellWord(d.host()), d.Port, termtext.ShellWord(d.CAFile), termtext.ShellWord(d.User), d.Password, enroll)
 }
 
 // isInContainer looks for the files that Docker and Podman create.

@@ -61,6 +61,8 @@ type Options struct {
 	User    string
 	Plain   bool // also serve MQTT without TLS
 	Now     time.Time
+
+	NameServers string // for a cluster, which ignores DataDir
 }
 
 // Result is a new configuration. The files hold only hashes of the passwords.
@@ -168,11 +170,18 @@ func serviceConf(o Options) []byte {
 	if o.Plain {
 		port = "1883"
 	}
-	dataDir := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(o.DataDir)
-	if strings.HasPrefix(dataDir, config.ConfDirVariable) {
-		dataDir += rollbackGuard
+	store := "dataDir=" + escapeValue(o.DataDir)
+	switch {
+	case o.NameServers != "":
+		store = "\n" + fmt.Sprintf(clusterTemplate, escapeValue(o.NameServers))
+	case strings.HasPrefix(o.DataDir, config.ConfDirVariable):
+		store += rollbackGuard
 	}
-	return fmt.Appendf(nil, serviceConfTemplate, dataDir, port)
+	return fmt.Appendf(nil, serviceConfTemplate, store, port)
+}
+
+func escapeValue(value string) string {
+	return strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(value)
 }
 
 // rollbackGuard spells out a default with a value that version 0.6 refuses. That version would only
@@ -185,7 +194,7 @@ store=auto`
 
 const serviceConfTemplate = `# Written by rocketmqtt init. Add any other key here (docs/reference/configuration.md), and
 # restart the broker. The files that are named below are reloaded when they change.
-dataDir=%s
+%s
 
 # MQTT and WebSocket over TLS. "rocketmqtt init --renew" issues the certificate again.
 enableTlsServer=true
