@@ -177,6 +177,8 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		n.expect(line+" --node typo", 1, "node not found")
 		n.expect(line+" --node "+nodes[0].Name, 0, "")
 	}
+	n.expect("nodes drain mqtt-1", 1, "cannot be drained")
+	n.expect("nodes drain mqtt-1 --cancel", 1, "cannot be drained")
 	n.declineReplacing()
 	n.checkCoverage()
 }

@@ -55,7 +55,7 @@ type commands struct {
 	Groups   onNode[ctl.Groups]   `cmd:"" group:"manage" help:"List shared subscription groups."`
 	Bridges  onNode[ctl.Bridges]  `cmd:"" group:"manage" help:"List bridges and webhooks, or discard messages that are set aside."`
 	Rewind   onNode[ctl.Rewind]   `cmd:"" group:"manage" help:"Move a session, group, bridge or webhook to a point in time."`
-	Nodes    onNode[ctl.Nodes]    `cmd:"" group:"manage" help:"List the nodes of the cluster."`
+	Nodes    onNode[ctl.Nodes]    `cmd:"" group:"manage" help:"List and drain the nodes of the cluster."`
 	Storage  onNode[ctl.Storage]  `cmd:"" group:"manage" help:"Show the message store and its queues."`
 	Retire   onNode[ctl.Retire]   `cmd:"" group:"manage" help:"Take a RocketMQ broker out of service without an outage."`
 	Settings onNode[ctl.Settings] `cmd:"" group:"manage" help:"List the settings that a node is running with."`

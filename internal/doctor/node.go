@@ -164,17 +164,18 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	if n.metrics != nil {
 		where = n.exporterURL("/readyz")
 	}
+	var drain string // what a draining node is doing
 	fault, hasAnswered := errors.AsType[*api.Fault](n.socketErr)
 	switch {
 	case n.overview != nil:
-		problems = n.overview.Problems
+		problems, drain = n.overview.Problems, n.overview.Drain.Text()
 	case n.isStuck():
 		return []Finding{{
 			Level: Broken, Text: "the local broker accepts connections, but does not report its state [" + health.NodeStuck.Name + "]",
 			Hint: health.NodeStuck.Hint,
 		}}, false
 	case n.metrics != nil:
-		problems = n.readiness(ctx)
+		problems, drain = n.readiness(ctx)
 	case hasAnswered && fault.Status == http.StatusServiceUnavailable: // it is starting or stopping
 		problems = []health.Problem{{Critical: true, Text: fault.Detail, Hint: fault.Hint}}
 	case n.foreignExporter:
@@ -191,7 +192,9 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 		return []Finding{n.socketFinding("cannot tell whether the broker is running, because exporterPort is off and")}, true
 	}
 	ready = len(problems) == 0 || !problems[0].Critical
-	if ready {
+	if drain != "" {
+		found = []Finding{{Text: admin.DrainingText + ", so /readyz fails: " + drain}}
+	} else if ready {
 		found = []Finding{{Text: "the local broker is ready: " + where}}
 	}
 	for _, p := range problems {
@@ -206,24 +209,28 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	return found, ready
 }
 
-// readiness returns the problems that /readyz reveals. They have no names.
-func (n *localNode) readiness(ctx context.Context) (all []health.Problem) {
+// readiness returns the problems that /readyz reveals, which have no names, or the state of a
+// drain.
+func (n *localNode) readiness(ctx context.Context) (all []health.Problem, drain string) {
 	status, response, err := fetch(ctx, &n.exporter, n.exporterURL("/readyz"), "")
 	if err != nil {
-		return []health.Problem{{Critical: true, Text: "the health check failed: " + lastCause(err.Error()), Hint: checkLogHint}}
+		return []health.Problem{{Critical: true, Text: "the health check failed: " + lastCause(err.Error()), Hint: checkLogHint}}, ""
 	}
 	lines := strings.Split(response, "\n")
+	if state, ok := strings.CutPrefix(lines[0], admin.DrainingText+": "); ok {
+		return nil, state
+	}
 	if status != http.StatusOK {
 		p := parseProblem(lines[0])
 		// the RocketMQ findings report the error more concisely
 		p.Text, _, _ = strings.Cut(p.Text, " err=")
 		p.Critical = true
-		return []health.Problem{p}
+		return []health.Problem{p}, ""
 	}
 	for _, line := range lines[1:] {
 		all = append(all, parseProblem(line))
 	}
-	return all
+	return all, ""
 }
 
 // parseProblem is the inverse of health.Problem.Line.
