@@ -47,8 +47,8 @@ type Puller struct {
 	serialPulls int   // remaining pulls without read-ahead, after a mispredicted offset
 
 	// Overdue, if not nil, signals that the queue has a message that the long poll has not
-	// returned. It ends a wait that the poll's own check has not prevented, for example because that
-	// check failed.
+	// returned. It ends a wait that the poll's own check has not prevented, for example because
+	// that check failed.
 	Overdue <-chan struct{}
 }
 

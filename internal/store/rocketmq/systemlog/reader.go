@@ -256,8 +256,8 @@ func (r *Reader) pullNext(ctx context.Context) (remoting.PullResult, error) {
 		return r.pull.Pull(ctx)
 	}
 
-	// The next heartbeat wakes a poll that has missed a record. Checking after every heartbeat would
-	// double the requests of an idle node.
+	// The next heartbeat wakes a poll that has missed a record. Checking after every heartbeat
+	// would double the requests of an idle node.
 	next := r.checkpoint.Offset
 	return r.pull.Poll(ctx, func() bool { return !r.log.opts.HasHeartbeats || r.isAwaited(next) })
 }
