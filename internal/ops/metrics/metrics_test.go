@@ -181,7 +181,7 @@ set ` + "`exporterAddress`" + `. It exposes no client IDs, user names or topics.
 | --- | --- | --- |
 | ` + "`/metrics`" + ` | Prometheus | The metrics below, in the Prometheus text format. |
 | ` + "`/healthz`" + `, ` + "`/-/healthy`" + ` | liveness probes | 200, or 503 with the reason if the store has failed and the process should be restarted. |
-| ` + "`/readyz`" + ` | readiness probes and load balancers of a [cluster](../operate/running.md#health-checks-from-other-machines) | 200 if every listener accepts clients and the store accepts messages. Any lines after ` + "`ok`" + ` are warnings about RocketMQ that do not stop the node from serving clients. 503 with the reason during startup and shutdown, while the node waits for RocketMQ, at ` + "`maxConn`" + ` connections, while the disk is full, and while RocketMQ is not accepting messages. |
+| ` + "`/readyz`" + ` | readiness probes and load balancers of a [cluster](../operate/running.md#health-checks-from-other-machines) | 200 if every listener accepts clients and the store accepts messages. Any lines after ` + "`ok`" + ` are warnings about RocketMQ that do not stop the node from serving clients. 503 with the reason during startup, shutdown and [a drain](../rocketmq/upgrading.md#moving-devices-off-a-running-node), while the node waits for RocketMQ, at ` + "`maxConn`" + ` connections, while the disk is full, and while RocketMQ is not accepting messages. |
 
 To scrape it from a Prometheus on the same machine:
 
