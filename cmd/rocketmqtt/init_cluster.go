@@ -79,7 +79,7 @@ func (c *initCommand) chooseClusterDirs() (dataDir string, err error) {
 	return absolute(dataDir), err
 }
 
-// moveToCluster writes a cluster's configuration beside that of an existing broker. It changes
+// moveToCluster writes a cluster's configuration beside an existing broker's files. It changes
 // nothing of that broker, which can therefore keep running, and can be exported at any time.
 func (c *initCommand) moveToCluster(stdout, stderr io.Writer) error {
 	old, err := c.describe()

@@ -30,7 +30,7 @@ func TestChartKeys(t *testing.T) {
 		}
 		for _, name := range append([]string{k.Name}, k.Aliases...) {
 			if len(traits) > 0 {
-				fmt.Fprintf(&b, "%s: {%s}\n", normalizeKey(name), strings.Join(traits, ", "))
+				fmt.Fprintf(&b, "%s: {%s}\n", NormalizeKey(name), strings.Join(traits, ", "))
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func envName(key string) string {
 func readEnv(environ []string, keys []Key) []setting {
 	names := make(map[string]string, len(keys))
 	for n, k := range index(keys) {
-		names[normalizeKey(envName(n))] = k.Name
+		names[NormalizeKey(envName(n))] = k.Name
 	}
 	var out []setting
 	for _, e := range slices.Sorted(slices.Values(environ)) {
@@ -45,7 +45,7 @@ func readEnv(environ []string, keys []Key) []setting {
 		if !ours || rest == "CONF" || rest == "DOCTOR_PASSWORD" {
 			continue
 		}
-		key, known := names[normalizeKey(rest)]
+		key, known := names[NormalizeKey(rest)]
 		if !known {
 			key = rest
 		}
@@ -54,8 +54,8 @@ func readEnv(environ []string, keys []Key) []setting {
 	return out
 }
 
-// normalizeKey removes separators and letter case, so that all spellings of a key compare equal.
-func normalizeKey(s string) string {
+// NormalizeKey removes separators and letter case, so that all spellings of a key compare equal.
+func NormalizeKey(s string) string {
 	return strings.Map(func(r rune) rune {
 		// text copied from web pages can contain invisible characters
 		if unicode.IsSpace(r) || strings.ContainsRune("_-.\u200b\ufeff", r) {

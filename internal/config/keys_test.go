@@ -12,10 +12,10 @@ func TestKeysAreUnique(t *testing.T) {
 	seen := map[string]string{}
 	for _, k := range Keys() {
 		for _, n := range append([]string{k.Name}, k.Aliases...) {
-			if other, ok := seen[normalizeKey(envName(n))]; ok {
+			if other, ok := seen[NormalizeKey(envName(n))]; ok {
 				t.Errorf("%s and %s map to the same environment variable", other, n)
 			}
-			seen[normalizeKey(envName(n))] = n
+			seen[NormalizeKey(envName(n))] = n
 		}
 	}
 }

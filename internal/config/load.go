@@ -218,7 +218,7 @@ func (l *loader) find(name string) *Key {
 	}
 	for i := range l.keys {
 		for _, n := range append([]string{l.keys[i].Name}, l.keys[i].Aliases...) {
-			if normalizeKey(n) == normalizeKey(name) {
+			if NormalizeKey(n) == NormalizeKey(name) {
 				return &l.keys[i]
 			}
 		}

@@ -155,7 +155,7 @@ func (p *sectionParser) parseLayer(layer []setting, fromEnv bool) (kept []settin
 }
 
 func (p *sectionParser) fieldIndex(field string) int {
-	return slices.IndexFunc(p.fields, func(f string) bool { return normalizeKey(f) == normalizeKey(field) })
+	return slices.IndexFunc(p.fields, func(f string) bool { return NormalizeKey(f) == NormalizeKey(field) })
 }
 
 // splitKey splits prefix.NAME.field. It also claims keys whose prefix is slightly misspelled, so
@@ -188,7 +188,7 @@ func (p *sectionParser) splitVariable(variable string) (name, field string, ours
 		if p.fieldIndex(tail) < 0 {
 			continue
 		}
-		if j := slices.IndexFunc(p.names, func(n string) bool { return normalizeKey(n) == normalizeKey(head) }); j >= 0 {
+		if j := slices.IndexFunc(p.names, func(n string) bool { return NormalizeKey(n) == NormalizeKey(head) }); j >= 0 {
 			return p.names[j], tail, true
 		}
 		name, field = strings.ToLower(head), tail
@@ -201,7 +201,7 @@ func (p *sectionParser) reportUnknown(s setting, name, field string, fromEnv boo
 		name = anyName
 	}
 	hint := ""
-	if f := nearest(normalizeKey(field), p.fields); f != "" {
+	if f := nearest(NormalizeKey(field), p.fields); f != "" {
 		key := p.section.prefix + "." + name + "." + f
 		if fromEnv {
 			key = envPrefix + envName(key)

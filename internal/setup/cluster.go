@@ -44,7 +44,7 @@ type ClusterCopy struct {
 
 // CopyForCluster reads the conf directory dir, whose effective settings are values. It copies only
 // the files that the settings name, because the directory may also hold data, exports and copies
-// of the CA's key. The files in renewed replace those of the same name.
+// of the CA's key. A file in renewed replaces the one with the same name.
 func CopyForCluster(dir string, values []config.Value, nameServers string, renewed []File) (*ClusterCopy, error) {
 	c := &ClusterCopy{Files: renewed, dir: dir, entries: map[string]string{}}
 	for _, key := range []string{"dataDir", "store", "NAMESRV_ADDR", "localAddress"} {
@@ -67,7 +67,7 @@ func CopyForCluster(dir string, values []config.Value, nameServers string, renew
 // foldKey ignores letter case and word separators, as the broker does.
 func foldKey(key string) string {
 	i := strings.LastIndexByte(key, '.') + 1 // the names of two sections may differ in just those
-	return key[:i] + strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(key[i:]))
+	return key[:i] + config.NormalizeKey(key[i:])
 }
 
 // addPath copies what a key refers to, and makes its value independent of the directory's location.

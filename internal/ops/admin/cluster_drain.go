@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
 )
 
 const (
@@ -21,8 +22,6 @@ const (
 	actionCancelDrain = "cancel drain"
 
 	noOtherNode = "no other node is ready"
-	// unknownOperation is how every release refuses an operation that it lacks.
-	unknownOperation = "it is too old for this request"
 )
 
 // DrainResult describes a node after a request to start or cancel its drain.
@@ -214,7 +213,7 @@ func (c *Cluster) findMean(ctx context.Context, all []member, target member) (in
 // explainTooOld returns nil unless err comes from a node whose version has no drains.
 func explainTooOld(err error) error {
 	none, ok := errors.AsType[*noAnswerError](err)
-	if !ok || (none.cause != unknownOperation && none.cause != tooOldToAnswer) {
+	if !ok || (none.cause != peers.UnknownOperation && none.cause != tooOldToAnswer) {
 		return nil
 	}
 	return &Error{

@@ -15,11 +15,14 @@ import (
 // which is why a request cannot run twice.
 const rememberFor = 2 * ActionTimeout
 
+// UnknownOperation is how every release refuses an operation that it lacks, so it must not change.
+const UnknownOperation = "it is too old for this request"
+
 // authorize returns the reason why a request must not run, or "". Both nodes call it.
 func (e *Exchange) authorize(r *requestBody) (reason string) {
 	switch op, known := e.opts.Operations[r.Operation]; {
 	case !known:
-		return "it is too old for this request"
+		return UnknownOperation
 	case !r.Role.May(op.Right):
 		return "the operator's role does not allow this"
 	}
