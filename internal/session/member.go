@@ -61,9 +61,17 @@ func (m *member) Room() (free, window int) {
 }
 
 // Offer implements share.Member.
-func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) share.Answer {
+func (m *member) Offer(rec *store.Record, s *router.Subscription, group string, holdQoS2 bool) (answer share.Answer, qos byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	qos = min(rec.QoS, s.QoS)
+	if qos == 2 && holdQoS2 {
+		return share.Full, qos
+	}
+	return m.offerLocked(rec, s, group), qos
+}
+
+func (m *member) offerLocked(rec *store.Record, s *router.Subscription, group string) share.Answer {
 	switch {
 	case m.hasEnded() || s.Ended:
 		return share.Full

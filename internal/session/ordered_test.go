@@ -56,11 +56,15 @@ func topicInUnit(u int) string {
 
 func (c *crew) join(b *broker, id string, window int) {
 	cl, _ := b.connect(mqtt.V5, id, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = uint16(window) })
-	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(crewFilter), QoS: 2}}})
+	c.subscribe(cl, 2)
+	c.members[id] = cl
+}
+
+func (c *crew) subscribe(cl *client, qos byte) {
+	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(crewFilter), QoS: qos}}})
 	for r := cl.packetOf(mqtt.SUBACK); r.h.Type != mqtt.SUBACK; r = cl.packetOf(mqtt.SUBACK) {
 		c.process(cl, r)
 	}
-	c.members[id] = cl
 }
 
 func (c *crew) leave(id string) {
@@ -173,6 +177,27 @@ func TestOrderedChurn(t *testing.T) {
 			w.finish(store.ShareUnits)
 			w.wantNoRepeats()
 		}
+	})
+}
+
+// A member changes the QoS of its subscription while the group delivers to it. The race detector
+// fails this test if the group reads the subscription's options without the member's lock.
+func TestOrderedMemberChangesQoS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
+		b, w := newBroker(t, orderCrew), newCrew(t)
+		w.join(b, "member", 100)
+		pub, _ := b.connect(mqtt.V5, "pub")
+
+		for i := range 50 {
+			pub.publish(topicInUnit(0), fmt.Sprint(0, i), 1, 9)
+			w.sent[0]++
+			w.subscribe(w.members["member"], byte(1+i%2))
+			pub.wantAck(mqtt.PUBACK, 9, mqtt.Success)
+		}
+
+		w.finish(store.ShareUnits)
+		w.wantNoRepeats()
 	})
 }
 

@@ -242,13 +242,10 @@ func (d *byTopic) offerLocked(rec *store.Record) Answer {
 
 func (d *byTopic) offerToLocked(s *seat, l *lane, rec *store.Record) Answer {
 	qos1 := &l.qos1[xxhash.Sum64String(rec.Topic)%uint64(len(l.qos1))]
-	qos := min(rec.QoS, s.through.QoS)
 	// If the member left, a QoS 2 message would stay with its session, and could arrive there
 	// before another member has received the earlier QoS 1 messages.
-	if qos == 2 && *qos1 > 0 {
-		return Full
-	}
-	answer := s.Offer(rec, s.through, d.g.name)
+	holdQoS2 := *qos1 > 0
+	answer, qos := s.Offer(rec, s.through, d.g.name, holdQoS2)
 	if answer != Pending {
 		return answer
 	}

@@ -36,19 +36,19 @@ func (c *client) Inspect(string, *waiting.Search) MemberState { return MemberSta
 
 func (c *client) Adopt(string) []store.Position { return nil }
 
-func (c *client) Offer(rec *store.Record, _ *router.Subscription, _ string) Answer {
+func (c *client) Offer(rec *store.Record, _ *router.Subscription, _ string, _ bool) (answer Answer, qos byte) {
 	switch {
 	case rec.Topic == c.denied:
-		return Denied
+		return Denied, rec.QoS
 	case c.room == 0:
-		return Full
+		return Full, rec.QoS
 	}
 	c.room--
 	c.got = append(c.got, string(rec.Payload))
 	if rec.QoS == 0 {
-		return Sent
+		return Sent, rec.QoS
 	}
-	return Pending
+	return Pending, rec.QoS
 }
 
 // newGroups returns Groups backed by an embedded store. Their tasks only run when a test calls

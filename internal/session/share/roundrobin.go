@@ -122,7 +122,8 @@ func (d *roundRobin) offerLocked(rec *store.Record) Answer {
 	for range d.g.members {
 		d.turn = (d.turn + 1) % len(d.g.members)
 		to := d.g.members[d.turn]
-		switch answer := to.Offer(rec, to.through, d.g.name); answer {
+		answer, _ := to.Offer(rec, to.through, d.g.name, false)
+		switch answer {
 		case Pending:
 			d.g.outstanding[rec.Position] = struct{}{}
 			return Pending
