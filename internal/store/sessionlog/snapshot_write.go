@@ -114,13 +114,14 @@ func (qu *queue) isSnapshotDueLocked() bool {
 }
 
 // maxRecordsLocked returns how many records may follow the latest snapshot. With this limit, a
-// startup takes at most twice as long as loading the snapshot.
+// startup takes about twice as long as loading the snapshot.
 func (qu *queue) maxRecordsLocked() int64 {
 	return max(qu.opts.Snapshots.MinRecords, qu.loadCostLocked())
 }
 
 // loadCostLocked returns the number of records that take as long to replay as a snapshot of the
-// state takes to load. Replaying a record costs 2.5 times as much as loading a key.
+// state takes to load. Replaying a record costs 2.5 times as much as loading a key. It costs more
+// once the view exceeds its cache, but more frequent snapshots would cost RocketMQ's disk instead.
 func (qu *queue) loadCostLocked() int64 {
 	return max(qu.snapshots.latest.keys, qu.sessions) * 2 / 5
 }
