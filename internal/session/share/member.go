@@ -20,8 +20,8 @@ type Member interface {
 	Room() (free, window int)
 	// Offer tries to send rec to the member, using its subscription to the group. If the answer is
 	// Pending, qos is the QoS of the delivery. With holdQoS2, a delivery that would have QoS 2 is
-	// answered with Full. The group cannot work out the QoS itself, because the member's lock guards
-	// the subscription's options, and a repeated SUBSCRIBE changes them.
+	// answered with Full. The group cannot work out the QoS itself, because the member's lock
+	// guards the subscription's options, and a repeated SUBSCRIBE changes them.
 	Offer(rec *store.Record, through *router.Subscription, group string, holdQoS2 bool) (answer Answer, qos byte)
 	// Adopt transfers the unacknowledged QoS 1 messages from a group to the member's own session,
 	// and returns their positions.
