@@ -39,7 +39,7 @@ func storedScenario(devices int) scenario {
 			"  was published while it was offline.\n" +
 			"- Every tenth device *reconnects* to the first node, publishes \"online\" and loses its link, which publishes\n" +
 			"  its will. The bytes include the snapshots that this causes.\n\n" +
-			"RocketMQ's size is that of its commit log before the new node starts. The full size includes the earlier reconnects.",
+			"RocketMQ's commit log is measured before the new node starts. The full size includes the earlier reconnects.",
 		columns: []string{
 			"visits per second", "first node, MB of memory", "RocketMQ, MB",
 			"new node, seconds", "new node, CPU seconds", "new node, session records replayed", "new node, retained records",
