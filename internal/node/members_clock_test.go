@@ -60,7 +60,7 @@ func (n *unevenNode) expectPerishables() {
 
 func (n *unevenNode) expectToStayOut() {
 	n.t.Helper()
-	problems := n.admin().Overview().Problems
+	problems := overviewOf(n.admin()).Problems
 	blamesClock := func(p health.Problem) bool {
 		return p.Is(health.NodeImpaired) && strings.Contains(p.Text, "clock is 8h0m0s")
 	}
@@ -135,7 +135,7 @@ func TestNodeWhoseClockSteps(t *testing.T) {
 		n.expectToStayOut()
 
 		for _, id := range []string{"early", "late"} {
-			found, err := other.admin().Client(id)
+			found, err := other.admin().Cluster().Client(t.Context(), id)
 			testutil.Must(t, err)
 			if left := time.Until(*found.Session.Expires); left < 59*time.Minute || left > time.Hour {
 				t.Errorf("the session of %s expires in %v, want an hour", id, left)

@@ -103,7 +103,7 @@ func TestClientIsFoundBeforeTheSessionLogHasIt(t *testing.T) {
 		release := c.system.HoldSessionLog()
 		defer release()
 		a, device := c.nodes[0], c.nodes[1].Connect("pump\ufffd")
-		if a.admin().IsClient("pump\ufffd") {
+		if a.admin().StateOf("pump\ufffd") != "" {
 			t.Fatal("the view does not lag")
 		}
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
@@ -79,7 +80,8 @@ func TestFollowEventsOfACluster(t *testing.T) {
 		record := func(n *listedNode, count int) []string {
 			for range count {
 				all = append(all, fmt.Sprintf("mark-%04d", len(all)))
-				n.Node().Admin().StopTrace(t.Context(), all[len(all)-1], "")
+				_, _, err := n.Node().Admin().Cluster().StopTrace(t.Context(), admin.ThisNode, all[len(all)-1], "")
+				testutil.Must(t, err)
 			}
 			return slices.Clone(all[len(all)-count:])
 		}

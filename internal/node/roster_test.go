@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -66,7 +67,7 @@ func (n *listedNode) expect(after time.Duration, states string, events ...string
 	n.t.Helper()
 	time.Sleep(after)
 	var gotStates, gotEvents []string
-	for _, e := range slices.Backward(n.Node().Admin().Events(admin.EventQuery{What: "node ", Limit: 50}).Events) {
+	for _, e := range slices.Backward(admintest.Events(n.t, n.Node().Admin(), admin.EventQuery{What: "node ", Limit: 50}).Events) {
 		gotEvents = append(gotEvents, strings.TrimPrefix(e.What, "another node "))
 	}
 

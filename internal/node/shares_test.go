@@ -117,7 +117,7 @@ func (l sharedLimit) expect(n *simulated, user, prefix string, units, want int) 
 
 func (s *simulated) expectHolder(kind *health.Kind, user string) {
 	s.t.Helper()
-	all := s.admin().Overview().Problems
+	all := overviewOf(s.admin()).Problems
 	names := func(p health.Problem) bool {
 		return p.Is(kind) && strings.Contains(p.Text, fmt.Sprintf("user %q holds", user))
 	}

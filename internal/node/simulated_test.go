@@ -61,6 +61,11 @@ func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 
 func (s *simulated) admin() *admin.Admin { return s.Node().Admin() }
 
+func overviewOf(a *admin.Admin) admin.Overview {
+	o, _ := a.Cluster().Overview()
+	return o
+}
+
 // slowDown delays one kind of operation on the log.
 func (s *simulated) slowDown(op errorfs.OpKind, by time.Duration) {
 	s.slowOp.Store(int64(op))
@@ -70,7 +75,7 @@ func (s *simulated) slowDown(op errorfs.OpKind, by time.Duration) {
 // expectExportedProblems returns the problems of the overview, and checks that the metrics agree.
 func (s *simulated) expectExportedProblems() []health.Problem {
 	s.t.Helper()
-	all := s.admin().Overview().Problems
+	all := overviewOf(s.admin()).Problems
 	var names []string
 	for _, p := range all {
 		names = append(names, p.Name)

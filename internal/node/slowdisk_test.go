@@ -21,7 +21,7 @@ func withWill(p *mqtt.Connect) {
 // expectHealth also checks that the problems, the log and the counters blame only the disk.
 func (s *simulated) expectHealth(want string) {
 	s.t.Helper()
-	o := s.admin().Overview()
+	o := overviewOf(s.admin())
 	if o.Health != want || (len(o.Problems) > 0 && o.Problems[0].Name != "SlowDisk") {
 		s.t.Errorf("the health is %q, want %q: %+v", o.Health, want, o.Problems)
 	}

@@ -20,19 +20,13 @@ const (
 	actionEndSession = "delete session"
 )
 
-// Disconnect closes a client's connection to this node. A persistent session is kept.
-func (a *Admin) Disconnect(ctx context.Context, id string) error {
-	err := a.disconnect(id)
-	a.audit(ctx, actionDisconnect, id, err)
-	return err
-}
-
+// disconnect closes a client's connection to this node. A persistent session is kept.
 func (a *Admin) disconnect(id string) error {
 	if c := a.opts.Sessions.Client(id); c != nil {
 		c.Disconnect()
 		return nil
 	}
-	one, err := a.Client(id)
+	one, err := a.localClient(id)
 	if err != nil {
 		return err
 	}
@@ -68,14 +62,8 @@ func errOnOtherNode(id string, owner member, why string) *Error {
 	return e
 }
 
-// EndSession disconnects a client and deletes its session, including its subscriptions and pending
-// messages.
-func (a *Admin) EndSession(ctx context.Context, id string) error {
-	err := a.awaitEndSession(ctx, id)
-	a.audit(ctx, actionEndSession, id, err)
-	return err
-}
-
+// awaitEndSession disconnects a client and deletes its session, including its subscriptions and
+// pending messages.
 func (a *Admin) awaitEndSession(ctx context.Context, id string) error {
 	return a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
 }
@@ -87,7 +75,7 @@ func (a *Admin) endSession(ctx context.Context, id string) error {
 	case err != nil:
 		return storeError(err)
 	case !found:
-		if one, err := a.Client(id); err == nil && one.State == Elsewhere {
+		if one, err := a.localClient(id); err == nil && one.State == Elsewhere {
 			return a.errMoved(id)
 		}
 		return errClientNotFound(id)

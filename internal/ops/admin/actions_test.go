@@ -27,18 +27,20 @@ func TestDisconnect(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{})
 		c := n.Connect("dev-1")
 		c.TrySubscribe(1, "a")
-		if err := n.Admin().Disconnect(t.Context(), "dev-1"); err != nil {
+		if _, err := n.Cluster().Disconnect(t.Context(), "dev-1"); err != nil {
 			t.Fatal(err)
 		}
 		if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
 			t.Errorf("DISCONNECT reason code %v", d.Code)
 		}
-		one, err := n.Admin().Client("dev-1")
+		one, err := n.Cluster().Client(t.Context(), "dev-1")
 		if err != nil || one.State != admin.Offline || len(one.Filters) != 1 {
 			t.Errorf("after the disconnect: %+v, %v", one, err)
 		}
-		mustFail(t, n.Admin().Disconnect(t.Context(), "dev-1"), admin.Conflict)
-		mustFail(t, n.Admin().Disconnect(t.Context(), "dev-2"), admin.NotFound)
+		_, err = n.Cluster().Disconnect(t.Context(), "dev-1")
+		mustFail(t, err, admin.Conflict)
+		_, err = n.Cluster().Disconnect(t.Context(), "dev-2")
+		mustFail(t, err, admin.NotFound)
 	})
 }
 
@@ -53,16 +55,20 @@ func TestEndSession(t *testing.T) {
 				c.MustSend(&mqtt.Disconnect{})
 				n.AwaitEnd("dev-1")
 			}
-			a, done := n.Admin(), make(chan error, 1)
-			go func() { done <- a.EndSession(t.Context(), "dev-1") }()
+			cluster, done := n.Cluster(), make(chan error, 1)
+			go func() {
+				_, err := cluster.EndSession(t.Context(), "dev-1")
+				done <- err
+			}()
 			if !offline {
 				mqtttest.Await[mqtt.Disconnect](c)
 			}
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}
-			mustFail(t, n.Admin().EndSession(t.Context(), "dev-1"), admin.NotFound)
-			if _, err := n.Admin().Client("dev-1"); err == nil {
+			_, err := n.Cluster().EndSession(t.Context(), "dev-1")
+			mustFail(t, err, admin.NotFound)
+			if _, err := n.Cluster().Client(t.Context(), "dev-1"); err == nil {
 				t.Error("the client still exists")
 			}
 		}

@@ -34,8 +34,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate,
-// Peers and PeerID. The functions must be safe for concurrent use.
+// Options configure an Admin. A field is required unless its comment says otherwise. The
+// functions must be safe for concurrent use.
 type Options struct {
 	Node     string // name of this node
 	Started  time.Time

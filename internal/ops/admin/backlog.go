@@ -31,7 +31,7 @@ type Backlog struct {
 // Backlog counts the pending messages of an offline client, and returns the first limit of them. It
 // reads the log through the topic index, so its cost does not depend on other clients' messages.
 func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
-	one, err := a.Client(id)
+	one, err := a.localClient(id)
 	if err != nil {
 		return nil, err
 	}

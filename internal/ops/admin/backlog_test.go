@@ -109,7 +109,7 @@ func TestImportedBacklog(t *testing.T) {
 		if found.Count != 3 || !found.Exact || !slices.Equal(got, []string{"a/1 old", "a/2 old", "a/3 new"}) {
 			t.Errorf("%q, %+v", got, found)
 		}
-		if c, err := n.Admin().Client("dev"); err != nil || c.User != "" || len(c.Filters) != 1 {
+		if c, err := n.Cluster().Client(t.Context(), "dev"); err != nil || c.User != "" || len(c.Filters) != 1 {
 			t.Errorf("a carrier or a placeholder is visible: %+v, %v", c, err)
 		}
 	})
@@ -154,7 +154,7 @@ func TestClientsByBacklog(t *testing.T) {
 		}
 		var got []string
 		for q := (admin.ClientQuery{Sort: admin.ByBacklog, Limit: 2}); ; {
-			page, err := n.Admin().Clients(&q)
+			page, err := n.Cluster().Clients(t.Context(), &q)
 			testutil.Must(t, err)
 			for _, c := range page.Clients {
 				got = append(got, fmt.Sprint(c.ID, "=", c.Backlog.Messages))

@@ -50,8 +50,8 @@ type BridgeDiscard struct {
 	Discarded int `json:"discarded" doc:"The number of messages that were discarded."`
 }
 
-// DiscardSetAside discards the messages that a bridge has set aside. filter may be empty.
-func (a *Admin) DiscardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
+// discardLocally is Cluster.DiscardSetAside for a bridge that this node runs.
+func (a *Admin) discardLocally(ctx context.Context, name, filter string) (BridgeDiscard, error) {
 	done, err := a.discardSetAside(ctx, name, filter)
 	a.auditDiscard(ctx, name, filter, done, err)
 	return done, err
@@ -67,7 +67,7 @@ func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (Bridg
 			Kind: Invalid, Title: "invalid topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "omit it to select all messages",
 		}
 	}
-	if !slices.ContainsFunc(a.Bridges(), func(b Bridge) bool { return b.Name == name }) {
+	if !slices.ContainsFunc(a.localBridges(), func(b Bridge) bool { return b.Name == name }) {
 		return BridgeDiscard{}, &Error{
 			Kind: NotFound, Title: "bridge not found", Detail: fmt.Sprintf("this node has no bridge %.100q", name),
 			Hint: "GET /api/v1/bridges lists the bridges",
@@ -82,8 +82,8 @@ func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (Bridg
 	return BridgeDiscard{count}, nil
 }
 
-// Bridges lists the bridges that are configured on this node, sorted by name.
-func (a *Admin) Bridges() []Bridge {
+// localBridges lists the bridges that are configured on this node, sorted by name.
+func (a *Admin) localBridges() []Bridge {
 	all := []Bridge{}
 	if a.opts.Bridges != nil {
 		all = append(all, a.opts.Bridges()...)

@@ -83,9 +83,9 @@ type Filter struct {
 	Only func(topic string) bool `json:"-"`
 }
 
-// Client returns what this node knows about a client, whether it is connected to this node,
+// localClient returns what this node knows about a client, whether it is connected to this node,
 // connected to another node, or offline.
-func (a *Admin) Client(id string) (*Client, error) {
+func (a *Admin) localClient(id string) (*Client, error) {
 	one, err := a.findClient(id)
 	if err != nil || one.State == Offline || a.cluster.IsStandalone() {
 		return one, err
@@ -97,6 +97,19 @@ func (a *Admin) Client(id string) (*Client, error) {
 	}
 	one.NodeID, one.NodeName = node.ID, node.Name
 	return one, nil
+}
+
+// StateOf returns the state of the client with exactly this ID, or "" if it is not connected and
+// has no session. It relies on the store for the other nodes, and does not ask them.
+func (a *Admin) StateOf(id string) ClientState {
+	if a.opts.Sessions.Client(id) != nil {
+		return Online
+	}
+	one, err := a.findClient(id)
+	if err != nil {
+		return ""
+	}
+	return one.State
 }
 
 func (a *Admin) findClient(id string) (*Client, error) {
@@ -123,7 +136,7 @@ func (a *Admin) findClient(id string) (*Client, error) {
 // clientWithoutSession completes a client that has neither a stored session nor a connection to
 // this node. It may still be connected to another node.
 func (a *Admin) clientWithoutSession(one *Client) (*Client, error) {
-	if a.opts.Peers == nil {
+	if a.cluster.IsStandalone() {
 		return nil, errClientNotFound(one.ID)
 	}
 	info, err := a.lookUpClient(one.ID)

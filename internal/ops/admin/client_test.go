@@ -26,7 +26,7 @@ func TestClient(t *testing.T) {
 		c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
 		mqtttest.Await[mqtt.Publish](c) // receive the message without acknowledging it
 
-		one, err := n.Admin().Client("dev-1")
+		one, err := n.Cluster().Client(t.Context(), "dev-1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestClient(t *testing.T) {
 
 		c.MustSend(&mqtt.Disconnect{})
 		testutil.Eventually(t, "the client is offline", func() bool {
-			one, err = n.Admin().Client("dev-1")
+			one, err = n.Cluster().Client(t.Context(), "dev-1")
 			return err == nil && one.State == admin.Offline && one.Session.Expires != nil
 		})
 		if one.Connection != nil || one.User != "alice" || len(one.Filters) != 2 {
@@ -54,7 +54,7 @@ func TestClient(t *testing.T) {
 		}
 
 		var adminErr *admin.Error
-		if _, err := n.Admin().Client("dev-2"); !errors.As(err, &adminErr) || adminErr.Kind != admin.NotFound || adminErr.Hint == "" {
+		if _, err := n.Cluster().Client(t.Context(), "dev-2"); !errors.As(err, &adminErr) || adminErr.Kind != admin.NotFound || adminErr.Hint == "" {
 			t.Errorf("unknown client: %v", err)
 		}
 	})

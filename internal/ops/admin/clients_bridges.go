@@ -19,7 +19,7 @@ func (b *Bridge) Condition() string {
 // bridgeConditions returns a function that finds the Condition of the bridge or webhook that owns a
 // session, or "". Such a session is online even while the remote end is down.
 func (a *Admin) bridgeConditions() func(client string) string {
-	bridges := sync.OnceValue(a.Bridges)
+	bridges := sync.OnceValue(a.localBridges)
 	return func(client string) string {
 		if !strings.HasPrefix(client, store.ConsumerPrefix) {
 			return ""

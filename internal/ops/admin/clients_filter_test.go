@@ -26,7 +26,7 @@ func listClients(t *testing.T, a *admin.Admin, q admin.ClientQuery) string {
 	var ids []string
 	var totals []int
 	for {
-		p, err := a.Clients(&q)
+		p, err := a.Cluster().Clients(t.Context(), &q)
 		testutil.Must(t, err)
 		for _, c := range p.Clients {
 			ids = append(ids, c.ID)
@@ -60,7 +60,7 @@ func TestClientQueries(t *testing.T) {
 			talker.Publish("fleet/7/set", "x", 1)
 		}
 		testutil.Eventually(t, "the client lags", func() bool {
-			c, err := n.Admin().Client("stuck")
+			c, err := n.Cluster().Client(t.Context(), "stuck")
 			return err == nil && c.Connection.Lag > 0
 		})
 		type filter = admin.ClientFilter
@@ -95,7 +95,7 @@ func TestClientQueries(t *testing.T) {
 			}
 		}
 		for order, sign := range map[string]int{"oldest": 1, "newest": -1} {
-			p, err := n.Admin().Clients(&admin.ClientQuery{Sort: order, Limit: 3})
+			p, err := n.Cluster().Clients(t.Context(), &admin.ClientQuery{Sort: order, Limit: 3})
 			testutil.Must(t, err)
 			if !slices.IsSortedFunc(p.Clients, func(a, b admin.ClientEntry) int {
 				return sign * a.Connection.Since.Compare(b.Connection.Since)
@@ -111,7 +111,7 @@ func TestClientQueries(t *testing.T) {
 			{ClientFilter: filter{Subscription: "a/#/b"}},
 		} {
 			var fault *admin.Error
-			if _, err := n.Admin().Clients(&q); !errors.As(err, &fault) || fault.Kind != admin.Invalid || fault.Hint == "" {
+			if _, err := n.Cluster().Clients(t.Context(), &q); !errors.As(err, &fault) || fault.Kind != admin.Invalid || fault.Hint == "" {
 				t.Errorf("%+v: %v", q, err)
 			}
 		}
@@ -140,10 +140,10 @@ func TestLargeTotalIsMarked(t *testing.T) {
 		const sessions = 5100
 		n := admintest.Start(t, admintest.Options{})
 		storeSessions(t, n, sessions)
-		first, err := n.Admin().Clients(&admin.ClientQuery{Limit: 2})
+		first, err := n.Cluster().Clients(t.Context(), &admin.ClientQuery{Limit: 2})
 		testutil.Must(t, err)
 		n.Connect("new")
-		second, err := n.Admin().Clients(&admin.ClientQuery{Limit: 2, After: first.Next})
+		second, err := n.Cluster().Clients(t.Context(), &admin.ClientQuery{Limit: 2, After: first.Next})
 		testutil.Must(t, err)
 		// On a slow machine, the count may run out of time or be too old to reuse.
 		for want, p := range map[int]*admin.ClientPage{sessions: first, sessions + 1: second} {
@@ -173,10 +173,10 @@ func BenchmarkClients(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			q.Limit = 50
 			start := time.Now()
-			p, err := n.Admin().Clients(&q)
+			p, err := n.Cluster().Clients(b.Context(), &q)
 			first := time.Since(start)
 			for b.Loop() && err == nil {
-				_, err = n.Admin().Clients(&q)
+				_, err = n.Cluster().Clients(b.Context(), &q)
 			}
 			testutil.Must(b, err)
 			b.ReportMetric(float64(first.Milliseconds()), "first-ms")

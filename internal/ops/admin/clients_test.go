@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // noSession makes a client's session end with its connection.
@@ -40,7 +41,7 @@ func TestClients(t *testing.T) {
 			var got []string
 			for after := ""; ; {
 				query := &admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: "dev-"}, After: after, Limit: limit}
-				p, err := n.Admin().Clients(query)
+				p, err := n.Cluster().Clients(t.Context(), query)
 				if err != nil || len(p.Clients) > limit {
 					t.Fatalf("%d clients on a page of %d, %v", len(p.Clients), limit, err)
 				}
@@ -61,7 +62,7 @@ func TestClients(t *testing.T) {
 		}
 		for search, count := range map[string]int{"dev-2": 11, "dev-2*": 11, "*v-2*": 11, "*ate": 1, "nobody": 0, "": 31} {
 			q := &admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: search}, Limit: 100}
-			if p, err := n.Admin().Clients(q); err != nil || len(p.Clients) != count {
+			if p, err := n.Cluster().Clients(t.Context(), q); err != nil || len(p.Clients) != count {
 				t.Errorf("%q finds %d clients, want %d; %v", search, len(p.Clients), count, err)
 			}
 		}
@@ -78,11 +79,12 @@ func TestTop(t *testing.T) {
 				c.Publish("a", "x", 1)
 			}
 		}
-		top := n.Admin().Top(admin.ByReceived, 3)
+		top, _, err := n.Cluster().Top(t.Context(), admin.AllNodes, admin.ByReceived, 3)
+		testutil.Must(t, err)
 		if len(top) != 3 || top[0].ID != "dev-4" || top[1].ID != "dev-3" || top[2].ID != "dev-2" || top[0].Received <= top[1].Received {
 			t.Errorf("by messages received: %+v", top)
 		}
-		if top := n.Admin().Top(admin.ByLag, 3); len(top) != 0 {
+		if top, _, err := n.Cluster().Top(t.Context(), admin.AllNodes, admin.ByLag, 3); err != nil || len(top) != 0 {
 			t.Errorf("no client lags, but got %+v", top)
 		}
 	})

@@ -24,7 +24,7 @@ const (
 	maxKeptCounts = 16 // beyond this, all counts are forgotten
 )
 
-// clientListings is the state that all calls to Admin.Clients share.
+// clientListings is the state that all calls to Cluster.Clients share.
 type clientListings struct {
 	// mu allows one listing at a time, so that frequent requests cannot slow down clients.
 	mu     sync.Mutex

@@ -6,12 +6,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
 )
 
-// Cluster answers for all nodes, by running the methods of Admin on the nodes that know the answer.
-// A standalone broker is a cluster of one, whose results have no NodeCoverage. Cluster is safe for
-// concurrent use.
+// Cluster is the only entrance to the operations whose result depends on the node. It runs their
+// unexported local halves on the nodes that know the answer. A standalone broker is a cluster of
+// one, whose results have no NodeCoverage. Cluster is safe for concurrent use.
 type Cluster struct {
 	local    *Admin
-	exchange *peers.Exchange // nil without Options.Channel
+	exchange *peers.Exchange // nil on a standalone broker
 	membership
 	comparer comparer
 	drainer  drainer
@@ -22,12 +22,12 @@ type Cluster struct {
 // Cluster returns the view of all nodes.
 func (a *Admin) Cluster() *Cluster { return &a.cluster }
 
-// IsStandalone reports whether there can be no other nodes.
+// IsStandalone reports whether the node runs on the embedded log, so that there can be no others.
 func (c *Cluster) IsStandalone() bool { return c.local.opts.Peers == nil }
 
 func (c *Cluster) start(a *Admin) {
 	c.local = a
-	if a.opts.Channel == nil {
+	if c.IsStandalone() {
 		return
 	}
 
@@ -46,7 +46,7 @@ func (c *Cluster) start(a *Admin) {
 
 // Close stops announcing this node and answering the others; see peers.Exchange.Close.
 func (c *Cluster) Close(ctx context.Context) {
-	if c.exchange != nil {
+	if !c.IsStandalone() {
 		c.stopping.Store(true)
 		c.endDrain()
 		c.drainer.running.Wait()

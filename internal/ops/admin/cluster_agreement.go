@@ -60,7 +60,7 @@ type comparer struct {
 
 // SettingsChanged announces a new result of Options.SharedSettings. It does not block.
 func (c *Cluster) SettingsChanged() {
-	if c.exchange != nil {
+	if !c.IsStandalone() {
 		c.exchange.Announce()
 		c.comparer.hurry()
 	}

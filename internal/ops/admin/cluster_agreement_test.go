@@ -26,8 +26,7 @@ func startComparing(t *testing.T, channel store.Channel, id uint64, value string
 
 func startSharing(t *testing.T, channel store.Channel, id uint64, shared admin.SharedSettings) *admintest.Node {
 	return admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Channel, o.PeerID = channel, func() uint64 { return id }
-		o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
+		admintest.JoinCluster(o, channel, id)
 		o.SharedSettings = func() admin.SharedSettings { return shared }
 	}})
 }
@@ -83,7 +82,7 @@ func TestSettingsAreFetchedAfterFailure(t *testing.T) {
 		} {
 			time.Sleep(want.after)
 			got, problems := a.Admin().Cluster().Comparison(), 0
-			for _, p := range a.Admin().Overview().Problems {
+			for _, p := range a.Overview().Problems {
 				if p.Is(health.SettingsDiffer) {
 					problems++
 				}

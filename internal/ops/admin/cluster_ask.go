@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -86,8 +85,8 @@ func (op remote[In, Out]) ask(ctx context.Context, c *Cluster, nodes []member, i
 		switch {
 		case m.self:
 			own = &answers[i]
-		case m.unreachable != "" || c.exchange == nil:
-			answers[i].err = &noAnswerError{node: m, cause: cmp.Or(m.unreachable, "it cannot be asked")}
+		case m.unreachable != "":
+			answers[i].err = &noAnswerError{node: m, cause: m.unreachable}
 		default:
 			asked, ids = append(asked, &answers[i]), append(ids, m.id)
 		}

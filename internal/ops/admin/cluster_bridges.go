@@ -13,7 +13,7 @@ import (
 var opBridges = remote[struct{}, []Bridge]{name: "bridges", right: operator.View, run: (*Admin).reportBridges}
 
 func (a *Admin) reportBridges(ctx context.Context, _ struct{}) ([]Bridge, error) {
-	all := a.Bridges()
+	all := a.localBridges()
 	if operator.CallerOf(ctx).Via != "" {
 		for i := range all {
 			all[i].withholdContent()
@@ -92,15 +92,16 @@ type discardRequest struct {
 var opDiscardSetAside = remote[discardRequest, BridgeDiscard]{
 	name: "bridge.discard", right: operator.Manage,
 	run: func(a *Admin, ctx context.Context, r discardRequest) (BridgeDiscard, error) {
-		return a.DiscardSetAside(ctx, r.Bridge, r.Filter)
+		return a.discardLocally(ctx, r.Bridge, r.Filter)
 	},
 }
 
-// DiscardSetAside is Admin.DiscardSetAside on the node that runs the bridge.
+// DiscardSetAside discards the messages that a bridge has set aside, on the node that runs it.
+// filter may be empty.
 func (c *Cluster) DiscardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
 	runner, isElsewhere := c.ownerOf(store.ConsumerPrefix + name)
 	if !isElsewhere {
-		return c.local.DiscardSetAside(ctx, name, filter)
+		return c.local.discardLocally(ctx, name, filter)
 	}
 
 	done, err := opDiscardSetAside.askOne(ctx, c, runner, discardRequest{name, filter})

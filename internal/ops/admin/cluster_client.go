@@ -23,19 +23,23 @@ var (
 	opShowClient = remote[clientRequest, *Client]{
 		name: "client.show", right: operator.View,
 		run: func(a *Admin, _ context.Context, in clientRequest) (*Client, error) {
-			return a.Client(in.Client)
+			return a.localClient(in.Client)
 		},
 	}
 	opDisconnect = remote[clientRequest, struct{}]{
 		name: "client.disconnect", right: operator.Manage,
 		run: func(a *Admin, ctx context.Context, in clientRequest) (struct{}, error) {
-			return struct{}{}, a.Disconnect(ctx, in.Client)
+			err := a.disconnect(in.Client)
+			a.audit(ctx, actionDisconnect, in.Client, err)
+			return struct{}{}, err
 		},
 	}
 	opEndSession = remote[clientRequest, struct{}]{
 		name: "client.delete", right: operator.Manage,
 		run: func(a *Admin, ctx context.Context, in clientRequest) (struct{}, error) {
-			return struct{}{}, a.EndSession(ctx, in.Client)
+			err := a.awaitEndSession(ctx, in.Client)
+			a.audit(ctx, actionEndSession, in.Client, err)
+			return struct{}{}, err
 		},
 	}
 )

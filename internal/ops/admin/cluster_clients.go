@@ -17,7 +17,7 @@ const minClientsPerNode = 100
 func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, error) {
 	q = q.limitedBy(ctx)
 	if c.IsStandalone() {
-		return c.local.Clients(q)
+		return c.local.localClients(q)
 	}
 	l, err := c.local.newClientListing(q)
 	if err != nil {

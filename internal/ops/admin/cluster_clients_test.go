@@ -3,6 +3,7 @@ package admin
 import (
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers/peerstest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -11,7 +12,7 @@ import (
 func TestClientListKnowsNodeByAllItsIDs(t *testing.T) {
 	const first, second = 1<<store.RunBits | 7, 2<<store.RunBits | 7
 	a := &Admin{opts: Options{
-		History: NewHistory(), PeerID: func() uint64 { return 1 },
+		History: NewHistory(), Channel: new(peerstest.Network), PeerID: func() uint64 { return 1 },
 		Peers: func() ([]store.NodeRecord, bool) { return []store.NodeRecord{{ID: second}}, true },
 	}}
 	a.cluster.local = a

@@ -71,7 +71,8 @@ func (ev *events) readBatch(run uint64, r eventRequest) eventBatch {
 // minEventBatch is the size of a page of the console, which one node should be able to fill.
 const minEventBatch = 50
 
-// Events returns a page of the events of the selected nodes, newest first.
+// Events returns a page of the disconnects, refusals and operator actions of the selected nodes,
+// newest first. Each node keeps up to 11,000 events, in memory only.
 func (c *Cluster) Events(ctx context.Context, q ClusterEventQuery) (EventPage, error) {
 	cursor, err := q.cursor()
 	if err != nil {

@@ -25,7 +25,7 @@ var (
 		name: "explain.evidence", right: operator.View,
 		run: func(a *Admin, _ context.Context, in explainRequest) (evidence, error) {
 			own := a.newExplainer(in).collectEvidence()
-			own.Findings.rewrite(pathHider(a.Bridges()))
+			own.Findings.rewrite(pathHider(a.localBridges()))
 			return own, nil
 		},
 	}
@@ -34,15 +34,18 @@ var (
 		run: func(a *Admin, ctx context.Context, in explainRequest) (Explanation, error) {
 			out := a.newExplainer(in).run()
 			if operator.CallerOf(ctx).Via != "" {
-				out.rewrite(pathHider(a.Bridges()))
+				out.rewrite(pathHider(a.localBridges()))
 			}
 			return *out, nil
 		},
 	}
 )
 
-// Explain is Admin.Explain for the whole cluster. Many devices choose a random client ID, so the
-// client can also be given by its user. An ID that no client has is tried as a user name too.
+// Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
+// topic or the client ID is empty, only the other one is checked. It may block on the store.
+//
+// Many devices choose a random client ID, so the client can also be given by its user. An ID that
+// no client has is tried as a user name too.
 func (c *Cluster) Explain(ctx context.Context, name, client, user string) (*Explanation, error) {
 	switch {
 	case client != "" && user != "":
@@ -50,7 +53,7 @@ func (c *Cluster) Explain(ctx context.Context, name, client, user string) (*Expl
 	case user != "":
 		return c.explainUser(ctx, name, user, c.findUserClients(ctx, name, user))
 	case name+client == "":
-		return c.local.Explain(name, client)
+		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID or a user"}
 	}
 
 	out, err := c.explain(ctx, explainRequest{Topic: name, Client: client})

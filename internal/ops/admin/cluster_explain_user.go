@@ -124,11 +124,11 @@ func (c *Cluster) findConnectionIDs(ctx context.Context, q connectionQuery) (ids
 // findStoredClients searches the store for a limited time.
 func (a *Admin) findStoredClients(ctx context.Context, user string, state ClientState, how string) userClients {
 	q := ClientQuery{ClientFilter: ClientFilter{User: user, State: string(state)}, Limit: maxNamedClients}
-	page, err := a.Clients(q.limitedBy(ctx))
+	page, err := a.localClients(q.limitedBy(ctx))
 	// many IDs begin with the user name
 	if err == nil && len(page.Clients) == 0 && page.Next != "" {
 		q.Search = user
-		if named, err := a.Clients(q.limitedBy(ctx)); err == nil && len(named.Clients) > 0 {
+		if named, err := a.localClients(q.limitedBy(ctx)); err == nil && len(named.Clients) > 0 {
 			page = named
 		}
 	}

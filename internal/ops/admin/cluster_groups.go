@@ -22,7 +22,8 @@ func (a *Admin) reportGroups(ctx context.Context, _ struct{}) (groupParts, error
 	return parts, nil
 }
 
-// Groups is Admin.Groups for the selected nodes.
+// Groups returns up to MaxPageSize shared subscription groups, sorted by name. It covers the store
+// and the selected nodes.
 func (c *Cluster) Groups(ctx context.Context, selector string) ([]Group, *NodeCoverage, error) {
 	answers, coverage, err := opGroups.gather(ctx, c, selector, struct{}{})
 	if err != nil {

@@ -17,18 +17,19 @@ var opLogLevel = remote[logLevelRequest, LogLevel]{
 	name: "logLevel", right: operator.Manage,
 	run: func(a *Admin, ctx context.Context, r logLevelRequest) (LogLevel, error) {
 		if r.Duration == 0 {
-			return a.ResetLogLevel(ctx), nil
+			return a.resetLocalLogLevel(ctx), nil
 		}
-		return a.RaiseLogLevel(ctx, r.Level, r.Duration), nil
+		return a.raiseLocalLogLevel(ctx, r.Level, r.Duration), nil
 	},
 }
 
-// RaiseLogLevel is Admin.RaiseLogLevel on the selected nodes. It returns the first node's level.
+// RaiseLogLevel makes the selected nodes log the given level for d, in place of any earlier call.
+// It returns the first node's level.
 func (c *Cluster) RaiseLogLevel(ctx context.Context, selector string, level slog.Level, d time.Duration) (LogLevel, error) {
 	return c.changeLogLevel(ctx, selector, actionRaiseLogLevel, logLevelRequest{level, d})
 }
 
-// ResetLogLevel is Admin.ResetLogLevel on the selected nodes. It returns the first node's level.
+// ResetLogLevel returns the selected nodes to their configured level, and reports the first one's.
 func (c *Cluster) ResetLogLevel(ctx context.Context, selector string) (LogLevel, error) {
 	return c.changeLogLevel(ctx, selector, actionResetLogLevel, logLevelRequest{})
 }

@@ -65,7 +65,7 @@ func (c *Cluster) announceStop() {
 }
 
 func (c *Cluster) announce() {
-	if c.exchange != nil {
+	if !c.IsStandalone() {
 		c.exchange.Announce()
 	}
 }
@@ -123,7 +123,7 @@ func (c *Cluster) recordChange(change nodeChange) {
 }
 
 func (c *Cluster) channelErr() error {
-	if c.local.opts.Channel == nil {
+	if c.IsStandalone() {
 		return nil
 	}
 	return c.local.opts.Channel.Err()
@@ -148,8 +148,8 @@ func (c *Cluster) members() []member {
 
 func (c *Cluster) self() member {
 	m := member{NodeRef: NodeRef{Name: c.local.opts.Node}, self: true}
-	if peerID := c.local.opts.PeerID; peerID != nil {
-		m.id = peerID()
+	if !c.IsStandalone() {
+		m.id = c.local.opts.PeerID()
 		m.ID = PeerName(m.id)
 	}
 	return m
@@ -183,7 +183,7 @@ func (c *Cluster) Stats() metrics.Nodes {
 	c.rosterMu.Lock()
 	defer c.rosterMu.Unlock()
 	s := metrics.Nodes{Announcing: 1, Deaths: c.roster.deaths, Ignored: c.roster.ignored}
-	if c.exchange != nil {
+	if !c.IsStandalone() {
 		s.Exchange = c.exchange.Stats()
 	}
 

@@ -42,10 +42,10 @@ func (t *ClusterTotals) OmittedLabels() string {
 	return strings.Join(all, ", ")
 }
 
-// Overview returns Admin.Overview with the totals, and the nodes from which they were computed.
+// Overview returns this node's state with the totals, and the nodes from which they were computed.
 // This node comes first, and the dead nodes last. It asks no other node.
 func (c *Cluster) Overview() (Overview, []Node) {
-	o := c.local.Overview()
+	o := c.local.localOverview()
 	if c.IsStandalone() {
 		return o, c.Nodes()
 	}

@@ -14,7 +14,7 @@ type receiversQuery struct {
 var opReceivers = remote[receiversQuery, Receivers]{
 	name: "receivers", right: operator.View,
 	run: func(a *Admin, _ context.Context, q receiversQuery) (Receivers, error) {
-		return a.Receivers(q.Topic), nil
+		return a.localReceivers(q.Topic), nil
 	},
 }
 

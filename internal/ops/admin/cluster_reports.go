@@ -11,7 +11,7 @@ import (
 
 var opStorage = remote[struct{}, Storage]{
 	name: "storage", right: operator.View,
-	run: func(a *Admin, _ context.Context, _ struct{}) (Storage, error) { return a.Storage(), nil },
+	run: func(a *Admin, _ context.Context, _ struct{}) (Storage, error) { return a.localStorage(), nil },
 }
 
 // Storage returns the state of the message store, as the selected node sees it.
@@ -29,11 +29,12 @@ type queuesQuery struct {
 var opQueues = remote[queuesQuery, []Queue]{
 	name: "queues", right: operator.View,
 	run: func(a *Admin, _ context.Context, q queuesQuery) ([]Queue, error) {
-		return a.Queues(q.Topic, max(q.Limit, 1)), nil
+		return a.localQueues(q.Topic, max(q.Limit, 1)), nil
 	},
 }
 
-// Queues is Admin.Queues on the selected node.
+// Queues returns up to limit of the selected node's queues of a RocketMQ topic, or of all topics if
+// topic is empty.
 func (c *Cluster) Queues(ctx context.Context, selector, topic string, limit int) ([]Queue, *NodeCoverage, error) {
 	return opQueues.askSelected(ctx, c, selector, queuesQuery{topic, limit})
 }
@@ -44,10 +45,11 @@ type seriesQuery struct {
 
 var opSeries = remote[seriesQuery, Series]{
 	name: "series", right: operator.View,
-	run: func(a *Admin, _ context.Context, q seriesQuery) (Series, error) { return a.Series(q.Day), nil },
+	run: func(a *Admin, _ context.Context, q seriesQuery) (Series, error) { return a.localSeries(q.Day), nil },
 }
 
-// Series is Admin.Series on the selected node.
+// Series returns the selected node's last hour in steps of 10 s, or its last day in steps of a
+// minute.
 func (c *Cluster) Series(ctx context.Context, selector string, day bool) (Series, error) {
 	s, coverage, err := opSeries.askSelected(ctx, c, selector, seriesQuery{day})
 	s.Coverage = coverage
@@ -62,11 +64,11 @@ type topTopicsQuery struct {
 var opTopTopics = remote[topTopicsQuery, []Loud]{
 	name: "topTopics", right: operator.View,
 	run: func(a *Admin, _ context.Context, q topTopicsQuery) ([]Loud, error) {
-		return a.TopTopics(q.ByBytes, max(q.Limit, 1)), nil
+		return a.localTopTopics(q.ByBytes, max(q.Limit, 1)), nil
 	},
 }
 
-// TopTopics is Admin.TopTopics on the selected node.
+// TopTopics returns the selected node's busiest topics, by messages or by bytes.
 func (c *Cluster) TopTopics(ctx context.Context, selector string, byBytes bool, limit int) ([]Loud, *NodeCoverage, error) {
 	return opTopTopics.askSelected(ctx, c, selector, topTopicsQuery{byBytes, limit})
 }

@@ -14,10 +14,10 @@ type topQuery struct {
 
 var opTop = remote[topQuery, []Busy]{
 	name: "top", right: operator.View,
-	run: func(a *Admin, _ context.Context, q topQuery) ([]Busy, error) { return a.Top(q.By, q.Limit), nil },
+	run: func(a *Admin, _ context.Context, q topQuery) ([]Busy, error) { return a.localTop(q.By, q.Limit), nil },
 }
 
-// Top is Admin.Top for the selected nodes.
+// Top returns up to limit of the clients of the selected nodes that rank highest in the given order.
 func (c *Cluster) Top(ctx context.Context, selector, by string, limit int) ([]Busy, *NodeCoverage, error) {
 	answers, coverage, err := opTop.gather(ctx, c, selector, topQuery{by, limit})
 	if err != nil {

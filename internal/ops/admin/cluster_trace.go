@@ -29,22 +29,22 @@ type nodeTraces struct {
 var opStartTrace = remote[traceRequest, FollowRule]{
 	name: "startTrace", right: operator.Manage,
 	run: func(a *Admin, ctx context.Context, r traceRequest) (FollowRule, error) {
-		return a.StartTrace(ctx, r.Client, r.Filter, r.Minutes)
+		return a.startLocalTrace(ctx, r.Client, r.Filter, r.Minutes)
 	},
 }
 
 var opStopTrace = remote[traceRequest, nodeTraces]{
 	name: "stopTrace", right: operator.Manage,
 	run: func(a *Admin, ctx context.Context, r traceRequest) (nodeTraces, error) {
-		a.StopTrace(ctx, r.Client, r.Filter)
-		return nodeTraces{Following: a.Traces(0)}, nil
+		a.stopLocalTrace(ctx, r.Client, r.Filter)
+		return nodeTraces{Following: a.localTraces(0)}, nil
 	},
 }
 
 var opTraces = remote[traceQuery, nodeTraces]{
 	name: "traces", right: operator.View,
 	run: func(a *Admin, ctx context.Context, q traceQuery) (nodeTraces, error) {
-		found := nodeTraces{Following: a.Traces(max(q.Limit, 0))}
+		found := nodeTraces{Following: a.localTraces(max(q.Limit, 0))}
 		if n := countFitting(ctx, found.Messages); n < len(found.Messages) {
 			found.Messages, found.Truncated = found.Messages[:n], true
 		}

@@ -7,8 +7,11 @@ import (
 	"strings"
 )
 
-// AllNodes selects every node. The other selectors are a name, an ID, and "" for this node.
-const AllNodes = "all"
+// A selector chooses nodes. It is a node's name or ID, or one of these.
+const (
+	ThisNode = ""
+	AllNodes = "all"
+)
 
 // NodeRef identifies a node of a cluster.
 type NodeRef struct {
@@ -53,7 +56,7 @@ type MissingNode struct {
 // choose returns the members that a selector names.
 func choose(all []member, selector string) ([]member, error) {
 	chosen := slices.DeleteFunc(slices.Clone(all), func(m member) bool {
-		if selector == "" {
+		if selector == ThisNode {
 			return !m.self
 		}
 		return selector != AllNodes && selector != m.ID && selector != m.Name

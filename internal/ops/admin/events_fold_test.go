@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
@@ -27,7 +28,7 @@ func TestFlappingIsFolded(t *testing.T) {
 	for _, q := range []admin.EventQuery{{Limit: 1000}, {Limit: 50, Fold: true}} {
 		got, rows := map[string]int{}, 0
 		for {
-			p := a.Events(q)
+			p := admintest.Events(t, a, q)
 			for _, e := range p.Events {
 				got[e.Client] += e.Count
 				rows++

@@ -31,10 +31,8 @@ type EventQuery struct {
 	User string `json:"user,omitempty"`
 }
 
-// Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
-// up to 11,000 events, in memory only.
-func (a *Admin) Events(q EventQuery) EventPage {
-	ev := a.opts.History.events
+// list returns a page of this node's disconnects, refusals and operator actions, newest first.
+func (ev *events) list(q EventQuery) EventPage {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	return ev.listLocked(q)

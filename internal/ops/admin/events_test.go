@@ -42,7 +42,7 @@ func TestEvents(t *testing.T) {
 
 		var p admin.EventPage
 		testutil.Eventually(t, "both clients have disconnected", func() bool {
-			p = n.Admin().Events(admin.EventQuery{Limit: 10})
+			p = admintest.Events(t, n.Admin(), admin.EventQuery{Limit: 10})
 			return len(p.Events) == 3 && p.Events[1].By != ""
 		})
 		left, closed, refused := p.Events[0], p.Events[1], p.Events[2]
@@ -58,12 +58,12 @@ func TestEvents(t *testing.T) {
 		for want, q := range map[int]admin.EventQuery{
 			2: {Client: "dev-1", Limit: 9}, 1: {What: "refused", Limit: 9}, 0: {Client: "dev-3", Limit: 9},
 		} {
-			if got := n.Admin().Events(q); len(got.Events) != want {
+			if got := admintest.Events(t, n.Admin(), q); len(got.Events) != want {
 				t.Errorf("%+v finds %+v", q, got)
 			}
 		}
-		first := n.Admin().Events(admin.EventQuery{Limit: 2})
-		if rest := n.Admin().Events(admin.EventQuery{Limit: 2, Before: first.Next}); len(first.Events) != 2 ||
+		first := admintest.Events(t, n.Admin(), admin.EventQuery{Limit: 2})
+		if rest := admintest.Events(t, n.Admin(), admin.EventQuery{Limit: 2, Before: first.Next}); len(first.Events) != 2 ||
 			len(rest.Events) != 1 || rest.Next != 0 {
 			t.Errorf("pages: %+v, then %+v", first, rest)
 		}
@@ -82,7 +82,7 @@ func TestEventsAreBounded(t *testing.T) {
 		}
 		count, before := 0, int64(0)
 		for {
-			p := n.Admin().Events(admin.EventQuery{Limit: 1000, Before: before})
+			p := admintest.Events(t, n.Admin(), admin.EventQuery{Limit: 1000, Before: before})
 			count += len(p.Events)
 			before = p.Next
 			if before == 0 {
@@ -176,19 +176,20 @@ func TestOverview(t *testing.T) {
 		n.History().Record(s.Snapshot(), time.Now().Add(-10*time.Second))
 		s.Sessions.In.Messages[1].Store(1000)
 		s.Clients.Connected = 7
-		if o := n.Admin().Overview(); o.Health != admin.HealthOK || len(o.Problems) != 0 || o.Clients != 7 ||
+		if o := n.Overview(); o.Health != admin.HealthOK || len(o.Problems) != 0 || o.Clients != 7 ||
 			o.Rates.Received < 50 || o.Rates.Received > 100 {
 			t.Errorf("%+v", o)
 		}
 		problems = []admin.Problem{{Name: "BrokerDown", Text: "a broker is unavailable", Hint: "start it"}}
-		if o := n.Admin().Overview(); o.Health != admin.HealthWarning || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
+		if o := n.Overview(); o.Health != admin.HealthWarning || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
 			t.Errorf("%+v", o)
 		}
 		n.History().Record(s.Snapshot(), time.Now())
-		if day := n.Admin().Series(true); len(day.Times) != 0 {
+		if day, err := n.Cluster().Series(t.Context(), admin.ThisNode, true); err != nil || len(day.Times) != 0 {
 			t.Errorf("day series: %+v", day)
 		}
-		if hour := n.Admin().Series(false); len(hour.Times) != 1 || hour.Values["clients"][0] != 7 || hour.Values["received"][0] < 50 {
+		hour, err := n.Cluster().Series(t.Context(), admin.ThisNode, false)
+		if err != nil || len(hour.Times) != 1 || hour.Values["clients"][0] != 7 || hour.Values["received"][0] < 50 {
 			t.Errorf("hour series: %+v", hour)
 		}
 	})
@@ -200,7 +201,7 @@ func TestGroups(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{})
 		n.Connect("dev-1").TrySubscribe(1, "$share/g/a")
 		n.Connect("dev-2", noSession).TrySubscribe(1, "$share/g/a", "$share/h/a")
-		all, err := n.Admin().Groups()
+		all, _, err := n.Cluster().Groups(t.Context(), admin.AllNodes)
 		if err != nil || len(all) != 2 || all[0].Name != "$share/g/a" || all[0].Count != 2 || all[1].Count != 1 {
 			t.Errorf("%+v, %v", all, err)
 		}

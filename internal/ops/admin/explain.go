@@ -74,16 +74,6 @@ type explainer struct {
 	fallback Explanation      // the cause to report if no check fails
 }
 
-// Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
-// topic or the client ID is empty, only the other one is checked. It may block on the store. It
-// uses only what this node has seen; see Cluster.Explain.
-func (a *Admin) Explain(name, client string) (*Explanation, error) {
-	if name == "" && client == "" {
-		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID or a user"}
-	}
-	return a.newExplainer(explainRequest{Topic: name, Client: client}).run(), nil
-}
-
 func (a *Admin) newExplainer(q explainRequest) *explainer {
 	e := &explainer{a: a, question: q, topic: q.Topic, id: q.Client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
 	if !a.cluster.IsStandalone() {

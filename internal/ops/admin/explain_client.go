@@ -14,7 +14,7 @@ import (
 
 // checkClient looks up the client and reports where it is connected.
 func (e *explainer) checkClient() bool {
-	one, err := e.a.Client(e.id)
+	one, err := e.a.localClient(e.id)
 	var adminErr *Error
 	if errors.As(err, &adminErr) && adminErr.Kind == NotFound {
 		e.out.isAbsent, e.out.isUnknown = true, e.lastEnd() == nil
@@ -106,7 +106,7 @@ func (e *explainer) explainAbsence() bool {
 		"and the events for failed handshakes"
 	ev := e.lastEnd()
 	switch {
-	case ev == nil && e.a.opts.Peers == nil && e.a.opts.History.events.hasAllEvents():
+	case ev == nil && e.a.cluster.IsStandalone() && e.a.opts.History.events.hasAllEvents():
 		return e.stop("no client with this ID has connected since the node started"+e.unnamedRefusals(), check)
 	case ev == nil:
 		kept := e.here() + " keeps only its own recent events"
@@ -294,8 +294,8 @@ func (e *explainer) checkSharedGroup(name string) bool {
 		rest = groupMembers{rest.Count + there.Count, cmp.Or(rest.Example, there.Example)}
 	}
 
-	groups, _ := e.a.Groups() // without the store, only the connected members are known
-	for _, g := range groups {
+	stored, _ := e.a.storedMembers() // without the store, only the connected members are known
+	for _, g := range mergeGroups(stored, []answer[groupParts]{{value: e.a.groupParts(stored)}}) {
 		i := slices.IndexFunc(g.Members, func(id string) bool { return id != e.id })
 		if g.Name == name && i >= 0 {
 			rest = groupMembers{max(rest.Count, g.Count-1), g.Members[i]}

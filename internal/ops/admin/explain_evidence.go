@@ -73,7 +73,7 @@ func (e *explainer) collectEvidence() (own evidence) {
 		events = append(events, e.lastEnd())
 		own.Unnamed = e.a.opts.History.refusals.latestUnnamed(e.now)
 	case e.id == "":
-		own.Subscribers = e.a.Receivers(e.topic).Count
+		own.Subscribers = e.a.localReceivers(e.topic).Count
 		_ = e.checkStore() && e.checkReads() && e.checkWaits() && e.checkConsumers()
 	default:
 		events = append(events, e.lastEnd(), e.refusedSubscription(), e.unsentMessage())
@@ -177,7 +177,7 @@ func (e *explainer) noteSubscribers() bool {
 	}
 
 	var counts []string
-	own := evidence{Node: e.self, Subscribers: e.a.Receivers(e.topic).Count}
+	own := evidence{Node: e.self, Subscribers: e.a.localReceivers(e.topic).Count}
 	for _, one := range append([]evidence{own}, e.question.Others...) {
 		if one.Subscribers > 0 {
 			counts = append(counts, fmt.Sprint(one.Subscribers, onNode(one.Node)))

@@ -63,7 +63,7 @@ func TestExplainLateSubscription(t *testing.T) {
 				}
 			}
 
-			e, err := n.Admin().Explain(topic, "7")
+			e, err := n.Cluster().Explain(t.Context(), topic, "7", "")
 			testutil.Must(t, err)
 			if e.Unblocked != (want == late) {
 				t.Errorf("Unblocked is %t", e.Unblocked)

@@ -60,7 +60,7 @@ func TestExplainSilentClient(t *testing.T) {
 			back.Publish("a", "on", 1)
 			mqtttest.Await[mqtt.Publish](silent)
 		}
-		e, err := n.Admin().Explain("a", "7")
+		e, err := n.Cluster().Explain(t.Context(), "a", "7", "")
 		if err != nil || e.Cause != "" || !strings.Contains(e.Unknown, "acknowledged no message") {
 			t.Errorf("%+v, %v", e, err)
 		}
@@ -73,8 +73,8 @@ func TestStorageInMemory(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 			o.Settings = func() []admin.Setting { return []admin.Setting{{Key: "persistence", Value: "false"}} }
 		}})
-		if log := n.Admin().Storage().Log; !log.InMemory {
-			t.Errorf("%+v", log)
+		if s, err := n.Cluster().Storage(t.Context(), admin.ThisNode); err != nil || !s.Log.InMemory {
+			t.Errorf("%+v, %v", s.Log, err)
 		}
 	})
 }

@@ -23,7 +23,7 @@ import (
 // explain calls Explain and returns the cause.
 func explain(t *testing.T, n *admintest.Node, topic, client string) (cause string) {
 	t.Helper()
-	e, err := n.Admin().Explain(topic, client)
+	e, err := n.Cluster().Explain(t.Context(), topic, client, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func publishQoS0(topic string) func(*admintest.Node) {
 func TestExplainUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{})
-		e, err := n.Admin().Explain(strings.Repeat("a", topictree.MaxName+1), "")
+		e, err := n.Cluster().Explain(t.Context(), strings.Repeat("a", topictree.MaxName+1), "", "")
 		if err != nil || e.Cause != "" || !strings.Contains(e.Unknown, "QoS 0 messages are not stored") {
 			t.Errorf("%+v, %v", e, err)
 		}
@@ -223,7 +223,7 @@ func TestExplainFullDisk(t *testing.T) {
 			}
 		}})
 		n.Connect("back end").Publish("fleet/7/set", "on", 1)
-		e, err := n.Admin().Explain("fleet/7/set", "")
+		e, err := n.Cluster().Explain(t.Context(), "fleet/7/set", "", "")
 		if err != nil || e.Cause != "this node is not accepting messages: the disk is full: 1 byte is free" || e.Remedy != "free space" {
 			t.Errorf("%+v, %v", e, err)
 		}
@@ -233,7 +233,7 @@ func TestExplainFullDisk(t *testing.T) {
 // Explain fails if neither a topic nor a client is given.
 func TestExplainNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, err := admintest.Start(t, admintest.Options{}).Admin().Explain("", "")
+		_, err := admintest.Start(t, admintest.Options{}).Cluster().Explain(t.Context(), "", "", "")
 		mustFail(t, err, admin.Invalid)
 	})
 }

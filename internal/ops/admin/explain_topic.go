@@ -89,7 +89,7 @@ func (e *explainer) findLastMessage() (searched bool) {
 	isUnlogged := false // the last message had QoS 0, which a standalone broker does not log
 	if info := e.a.Topic(e.topic); info != nil {
 		candidates = append(candidates, info.Last)
-		isUnlogged = info.Messages > 0 && info.Last.QoS == 0 && e.a.opts.Brokers == nil
+		isUnlogged = info.Messages > 0 && info.Last.QoS == 0 && e.a.cluster.IsStandalone()
 	}
 	log, err := e.a.Messages(e.topic)
 	if err != nil {

@@ -36,13 +36,13 @@ func TestUnreadUsersAreUnavailable(t *testing.T) {
 		c.ReadToEnd()
 		const want = "the list of users is unavailable"
 		testutil.Eventually(t, "the refusal is explained", func() bool {
-			e, err := n.Admin().Explain("", "refused")
+			e, err := n.Cluster().Explain(t.Context(), "", "refused", "")
 			return err == nil && strings.Contains(e.Cause, want)
 		})
-		absent, err := n.Admin().Explain("", "absent")
+		absent, err := n.Cluster().Explain(t.Context(), "", "absent", "")
 		testutil.Must(t, err)
-		_, listErr := n.Admin().Users("", "", 1)
-		_, findErr := n.Admin().User("pump")
+		_, listErr := n.Admin().StoredUsers("", "", 1)
+		_, findErr := n.Cluster().User(t.Context(), "pump")
 		for _, got := range []any{absent.Unknown, listErr, findErr} {
 			if !strings.Contains(fmt.Sprint(got), want) {
 				t.Errorf("got %v, want %q", got, want)

@@ -113,7 +113,7 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 // checkConsumerSession checks whether the client is a bridge or webhook that cannot open its
 // session. It would otherwise look like a device that is offline.
 func (e *explainer) checkConsumerSession() bool {
-	for _, b := range e.a.Bridges() {
+	for _, b := range e.a.localBridges() {
 		if b.Session == e.id && b.State == "disconnected" && e.a.opts.Sessions.Client(e.id) == nil {
 			return e.stop(fmt.Sprintf("%s is waiting for its session: %s", store.ConsumerLabel(b.Name), b.Error), runDoctor)
 		}
@@ -124,7 +124,7 @@ func (e *explainer) checkConsumerSession() bool {
 // checkConsumers looks for a bridge or webhook whose last attempt has failed. Like its problem,
 // this does not wait for a message to become overdue.
 func (e *explainer) checkConsumers() bool {
-	for _, b := range e.a.Bridges() {
+	for _, b := range e.a.localBridges() {
 		c := e.a.opts.Sessions.Client(b.Session)
 		if c == nil || (b.Session != e.id && (e.id != "" || !e.subscribes(b.Session))) {
 			continue

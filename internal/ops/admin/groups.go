@@ -29,16 +29,6 @@ type GroupNode struct {
 
 const maxMembers = 100
 
-// Groups returns up to MaxPageSize shared subscription groups, sorted by name. It covers the store
-// and this node.
-func (a *Admin) Groups() ([]Group, error) {
-	stored, err := a.storedMembers()
-	if err != nil {
-		return nil, err
-	}
-	return mergeGroups(stored, []answer[groupParts]{{value: a.groupParts(stored)}}), nil
-}
-
 // storedMembers returns the sorted IDs of the members with a persistent session, by group.
 func (a *Admin) storedMembers() (map[string][]string, error) {
 	stored, err := a.opts.Store.Groups()

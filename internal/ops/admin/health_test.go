@@ -82,7 +82,7 @@ func TestShortConnectionsProblem(t *testing.T) {
 				now = time.UnixMilli(e.At)
 			}
 			wantProblem(t, h.churn.problems(now), c.want, "from 10.0.0.7 keep ending without DISCONNECT: 30 connects in 87 s")
-			rows := New(Options{History: h, Problems: health.NewTracker(nil)}).Events(EventQuery{Limit: MaxPageSize, Fold: true}).Events
+			rows := h.events.list(EventQuery{Limit: MaxPageSize, Fold: true}).Events
 			if c.want != "" && (len(rows) != flappingConnects || rows[0].Count != connects-flappingConnects+1 || rows[0].Hint == "") {
 				t.Errorf("%d rows, the first %+v", len(rows), rows[0])
 			}
@@ -145,7 +145,7 @@ func TestRefusalVariants(t *testing.T) {
 		fault := &mqtt.Error{Reason: "denied", LogFields: []any{"topic", fmt.Sprint("t/", i%500)}}
 		h.OnReport(&session.Report{What: session.ReportPublishRefused, Client: "c", Error: fault})
 	}
-	events, total := New(Options{History: h, Problems: health.NewTracker(nil)}).Events(EventQuery{Limit: MaxPageSize}).Events, 0
+	events, total := h.events.list(EventQuery{Limit: MaxPageSize}).Events, 0
 	for _, e := range events {
 		total += e.Count
 	}
@@ -172,7 +172,7 @@ func TestDropProblem(t *testing.T) {
 		wantProblem(t, tick(), "MessagesDropped", ": 7 with QoS 0 for clients that read too slowly")
 	}
 	wantProblem(t, tick(), "", "")
-	series := New(Options{History: h, Problems: health.NewTracker(nil)}).Series(false).Values
+	series := New(Options{History: h, Problems: health.NewTracker(nil)}).localSeries(false).Values
 	if len(series["cpu"]) != 8 || slices.Min(series["cpu"]) < 0 || (runtime.GOOS == "linux" && slices.Min(series["memory"]) < 1<<20) {
 		t.Errorf("cpu %v, memory %v", series["cpu"], series["memory"])
 	}

@@ -116,7 +116,7 @@ func (a *Admin) describeCause(t *trackedWait, now time.Time) (what, hint string)
 	switch {
 	case t.Cause == waiting.CatchUp && !t.isStalled(now) && !a.opts.Sessions.IsDiskSlow():
 		return "older messages to be delivered", "this is normal after an outage or a rewind; if the lag keeps growing, " + addMembers
-	case a.opts.Brokers != nil:
+	case !a.cluster.IsStandalone():
 		return "RocketMQ", checkRocketMQ
 	}
 	return "the broker's disk", health.SlowDisk.Hint

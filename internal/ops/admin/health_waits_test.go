@@ -58,7 +58,7 @@ func (n waitingNode) publish(topic string, count int) {
 // want matches each problem's name, link and text against a regular expression.
 func (n waitingNode) want(patterns ...string) {
 	n.t.Helper()
-	got := n.Admin().Overview().Problems
+	got := n.Overview().Problems
 	if !slices.EqualFunc(got, patterns, func(p admin.Problem, pattern string) bool {
 		return regexp.MustCompile(pattern).MatchString(p.Name + " " + p.Link + " " + p.Text)
 	}) {

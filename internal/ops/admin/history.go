@@ -196,8 +196,8 @@ type Series struct {
 	Coverage *NodeCoverage `json:"coverage,omitempty" doc:"The node that the series describe. Absent on a standalone broker."`
 }
 
-// Series returns the last hour in steps of 10 s, or the last day in steps of a minute.
-func (a *Admin) Series(day bool) Series {
+// localSeries returns the last hour in steps of 10 s, or the last day in steps of a minute.
+func (a *Admin) localSeries(day bool) Series {
 	h := a.opts.History
 	h.mu.Lock()
 	defer h.mu.Unlock()

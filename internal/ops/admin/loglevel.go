@@ -22,16 +22,16 @@ const (
 	actionResetLogLevel = "reset log level"
 )
 
-// RaiseLogLevel makes the node log the given level for d, in place of any earlier call.
-func (a *Admin) RaiseLogLevel(ctx context.Context, level slog.Level, d time.Duration) LogLevel {
+// raiseLocalLogLevel makes the node log the given level for d, in place of any earlier call.
+func (a *Admin) raiseLocalLogLevel(ctx context.Context, level slog.Level, d time.Duration) LogLevel {
 	until := a.opts.LogLevel.Set(level, d)
 	// Both actions are recorded while the level is raised, so logLevel=warn does not hide them.
 	a.audit(ctx, actionRaiseLogLevel, fmt.Sprintf("%s for %v", strings.ToLower(level.String()), d), nil)
 	return LogLevel{Level: a.currentLogLevel(ctx), Until: &until}
 }
 
-// ResetLogLevel returns to the configured level.
-func (a *Admin) ResetLogLevel(ctx context.Context) LogLevel {
+// resetLocalLogLevel returns to the configured level.
+func (a *Admin) resetLocalLogLevel(ctx context.Context) LogLevel {
 	a.audit(ctx, actionResetLogLevel, "logLevel", nil)
 	a.opts.LogLevel.Clear()
 	return LogLevel{Level: a.currentLogLevel(ctx)}

@@ -104,12 +104,12 @@ type Broker struct {
 	State   string `json:"state" enum:"takes messages,away,disk full" doc:"takes messages: available. away: unavailable. disk full: it refuses messages for lack of space."`
 }
 
-// Storage returns the state of the message store.
-func (a *Admin) Storage() Storage {
+// localStorage returns the state of the message store.
+func (a *Admin) localStorage() Storage {
 	now, before := a.takeSnapshots()
 	st := Storage{Kind: "embedded"}
 	st.PowerLoss, st.Durability = a.opts.Durability()
-	if a.opts.Brokers != nil {
+	if !a.cluster.IsStandalone() {
 		st.Kind, st.Brokers = "rocketmq", a.opts.Brokers()
 	}
 	if now.s == nil {
@@ -144,10 +144,10 @@ type Queue struct {
 	Offset int64  `json:"offset" doc:"The offset up to which the node has read."`
 }
 
-// Queues returns up to limit queues of a RocketMQ topic, or of all topics if topic is empty.
-func (a *Admin) Queues(topic string, limit int) []Queue {
+// localQueues returns up to limit queues of a RocketMQ topic, or of all topics if topic is empty.
+func (a *Admin) localQueues(topic string, limit int) []Queue {
 	out := []Queue{}
-	if a.opts.Queues == nil {
+	if a.cluster.IsStandalone() {
 		return out
 	}
 	for _, q := range a.opts.Queues() {

@@ -87,8 +87,8 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 	return a.snapshot, a.opts.History.sampleBefore(a.snapshot.at, minRateInterval)
 }
 
-// Overview returns the health and load of the node.
-func (a *Admin) Overview() Overview { return a.overviewOf(a.takeSnapshots()) }
+// localOverview returns the health and load of the node.
+func (a *Admin) localOverview() Overview { return a.overviewOf(a.takeSnapshots()) }
 
 func (a *Admin) overviewOf(now, before sample) Overview {
 	started := a.clock().Correct(a.opts.Started)

@@ -50,13 +50,13 @@ type permissionsRequest struct {
 var opPermissions = remote[permissionsRequest, Permissions]{
 	name: "client.permissions", right: operator.View,
 	run: func(a *Admin, _ context.Context, in permissionsRequest) (Permissions, error) {
-		return a.Permissions(in.Client, in.User), nil
+		return a.localPermissions(in.Client, in.User), nil
 	},
 }
 
-// Permissions returns the rules of the client's connection to this node. If there is none, it
+// localPermissions returns the rules of the client's connection to this node. If there is none, it
 // returns PossiblePermissions.
-func (a *Admin) Permissions(client, user string) Permissions {
+func (a *Admin) localPermissions(client, user string) Permissions {
 	c := a.opts.Sessions.Client(client)
 	if c == nil {
 		return a.PossiblePermissions(client, user)
@@ -81,7 +81,7 @@ func (c *Cluster) Permissions(ctx context.Context, one *Client) Permissions {
 			return p
 		}
 	}
-	return c.local.Permissions(one.ID, one.User)
+	return c.local.localPermissions(one.ID, one.User)
 }
 
 func ruleSetOf(p *acl.Permissions) RuleSet {

@@ -98,7 +98,7 @@ func (a *Admin) purge(ctx context.Context) (done Purged, err error) {
 // awaitAppends waits until the embedded log has applied the messages that it has accepted so far.
 // On RocketMQ, every search for retained messages does that.
 func (a *Admin) awaitAppends() error {
-	if a.opts.Brokers != nil {
+	if !a.cluster.IsStandalone() {
 		return nil
 	}
 	end, err := a.opts.Store.Watch("#")

@@ -73,7 +73,7 @@ func (a *Admin) Receipt(ctx context.Context, client, at string) (Receipt, error)
 	ctx, cancel := context.WithTimeout(ctx, receiptSearchTime)
 	defer cancel()
 	r, err := a.findReceipt(ctx, client, p)
-	if (err != nil || r.State == ReceiptUnknown) && a.isClustered() && syncutil.Sleep(ctx, receiptLag) {
+	if (err != nil || r.State == ReceiptUnknown) && !a.cluster.IsStandalone() && syncutil.Sleep(ctx, receiptLag) {
 		r, err = a.findReceipt(ctx, client, p)
 	}
 	if err != nil {
@@ -81,8 +81,6 @@ func (a *Admin) Receipt(ctx context.Context, client, at string) (Receipt, error)
 	}
 	return r, nil
 }
-
-func (a *Admin) isClustered() bool { return a.opts.Brokers != nil }
 
 // findReceipt examines the session before the receipts, because an acknowledgment moves from the
 // one to the other.
@@ -128,7 +126,7 @@ func (a *Admin) findReceipt(ctx context.Context, client string, p position) (Rec
 
 // recordAt returns the message at p, unless it is gone or another message has taken its place.
 func (a *Admin) recordAt(p position) (rec store.Record, found bool, err error) {
-	if a.isClustered() == (p.Queue == 0) { // the position is from the other kind of store
+	if a.cluster.IsStandalone() != (p.Queue == 0) { // the position is from the other kind of store
 		return rec, false, nil
 	}
 	rec, err = a.opts.Store.Get(p.Position)

@@ -17,8 +17,8 @@ type Receivers struct {
 	Coverage *NodeCoverage `json:"-"`
 }
 
-// Receivers returns the subscribers of a topic that are connected to this node.
-func (a *Admin) Receivers(name string) (r Receivers) {
+// localReceivers returns the subscribers of a topic that are connected to this node.
+func (a *Admin) localReceivers(name string) (r Receivers) {
 	if !topic.ValidName(name) {
 		return r
 	}
@@ -41,10 +41,4 @@ func (a *Admin) Receivers(name string) (r Receivers) {
 	slices.Sort(r.Groups)
 	r.Count += len(r.Groups)
 	return r
-}
-
-// IsClient reports whether a client with exactly this ID is connected or has a session.
-func (a *Admin) IsClient(id string) bool {
-	_, err := a.findClient(id)
-	return err == nil || a.opts.Sessions.Client(id) != nil
 }

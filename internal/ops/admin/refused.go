@@ -21,8 +21,8 @@ type Refusal struct {
 	Others int
 }
 
-// Refusals returns up to limit of the clients that this node has refused most recently.
-func (a *Admin) Refusals(limit int) []Refusal {
+// LocalRefusals returns up to limit of the clients that this node has refused most recently.
+func (a *Admin) LocalRefusals(limit int) []Refusal {
 	all := a.opts.History.refusals.list(time.Now())
 	slices.SortFunc(all, func(a, b Refusal) int { return b.Last.Compare(a.Last) })
 	all = all[:min(len(all), limit)]

@@ -57,7 +57,7 @@ func (a *Admin) reserveReplies(ctx context.Context, c *call) (release func(), re
 	if !a.reserved.add(c.ResponseTopic, c.Client) {
 		return nil, busy
 	}
-	if !a.isClustered() {
+	if a.cluster.IsStandalone() {
 		return func() { a.reserved.remove(c.ResponseTopic, c.Client) }, nil
 	}
 	mine := a.claims.newClaim(c)

@@ -31,7 +31,7 @@ func (a *Admin) explainTimeout(ctx context.Context, c *call) *Error {
 func (a *Admin) isUnsent(ctx context.Context, c *call) bool {
 	// true, unless the clock was set back
 	expired := a.opts.Sessions.Now().UnixMilli() > c.command.Expires
-	return expired && !c.mayHaveSent() && (!a.isClustered() || (a.hasStayedOffline(ctx, c.offline) && !a.mayHaveConsumer(c.Topic)))
+	return expired && !c.mayHaveSent() && (a.cluster.IsStandalone() || (a.hasStayedOffline(ctx, c.offline) && !a.mayHaveConsumer(c.Topic)))
 }
 
 // mayHaveConsumer reports whether a bridge, a webhook or a Go subscription on any node may get the

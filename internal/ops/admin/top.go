@@ -45,12 +45,12 @@ type scan struct {
 
 type counts struct{ received, sent int64 }
 
-// Top returns up to limit clients of this node that rank highest by the given sort key. It omits
+// localTop returns up to limit clients of this node that rank highest by the given sort key. It omits
 // clients whose value is 0, and caps limit at MaxPageSize.
 //
 // Rates cover the time since the previous scan, which is at least a second. If there was no recent
 // scan, they are averages over the whole connection.
-func (a *Admin) Top(by string, limit int) []Busy { return busiest(a.scanClients(), by, limit) }
+func (a *Admin) localTop(by string, limit int) []Busy { return busiest(a.scanClients(), by, limit) }
 
 func busiest(all []Busy, by string, limit int) []Busy {
 	value := func(b *Busy) float64 { return float64(b.Lag) }

@@ -15,9 +15,9 @@ type Loud struct {
 	Bytes    float64 `json:"bytes" doc:"Payload bytes per second over the same time."`
 }
 
-// TopTopics returns the topics with the most messages or bytes in the last 30 to 60 seconds. It
+// localTopTopics returns the topics with the most messages or bytes in the last 30 to 60 seconds. It
 // covers what the topic tree covers, except for $SYS.
-func (a *Admin) TopTopics(byBytes bool, limit int) []Loud {
+func (a *Admin) localTopTopics(byBytes bool, limit int) []Loud {
 	busiest := []Loud{}
 	for _, t := range a.opts.Topics.Busiest(byBytes, min(limit, MaxPageSize)) {
 		busiest = append(busiest, Loud{Topic: t.Name, Messages: t.Rate, Bytes: t.ByteRate})
@@ -77,7 +77,7 @@ type Coverage struct {
 func (a *Admin) TopicCoverage() Coverage {
 	s := a.opts.Topics.Stats()
 	c := Coverage{
-		Enabled: s.MaxBytes > 0, Clustered: a.opts.Brokers != nil, Since: a.clock().Correct(s.Since),
+		Enabled: s.MaxBytes > 0, Clustered: !a.cluster.IsStandalone(), Since: a.clock().Correct(s.Since),
 		Topics: s.Topics, Bytes: s.Bytes,
 		MaxBytes: s.MaxBytes, Evicted: s.Evicted, RateSeconds: s.RateSeconds, Notes: []string{},
 	}

@@ -46,10 +46,10 @@ func TestTreeSeesEveryMessage(t *testing.T) {
 			b, err := n.Admin().Branches(admin.BranchQuery{Prefix: "fleet/", Limit: 10})
 			return err == nil && b[0].Totals.Messages == 31 && b[0].Children[0].Below == 1 && b[0].Children[1].Topic != nil
 		})
-		if top := n.Admin().TopTopics(false, 1); top[0].Topic != "fleet/7/temp" {
+		if top, _, err := n.Cluster().TopTopics(t.Context(), admin.ThisNode, false, 1); err != nil || top[0].Topic != "fleet/7/temp" {
 			t.Errorf("by messages: %+v", top)
 		}
-		if top := n.Admin().TopTopics(true, 1); top[0].Topic != "fleet/camera" {
+		if top, _, err := n.Cluster().TopTopics(t.Context(), admin.ThisNode, true, 1); err != nil || top[0].Topic != "fleet/camera" {
 			t.Errorf("by bytes: %+v", top)
 		}
 		// The QoS 0 message is not in the log, so only the beginning in the tree is left.

@@ -58,9 +58,9 @@ const (
 	actionStopTrace  = "follow no longer"
 )
 
-// StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
+// startLocalTrace starts tracing the matching messages for the given number of minutes. 0 selects the
 // default duration.
-func (a *Admin) StartTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
+func (a *Admin) startLocalTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
 	rule, err := a.startTrace(client, filter, minutes)
 	a.audit(ctx, actionStartTrace, describeTrace(client, filter), err)
 	return rule, err
@@ -81,16 +81,16 @@ func (a *Admin) startTrace(client, filter string, minutes int) (FollowRule, erro
 	return followRuleOf(r), nil
 }
 
-// StopTrace removes the trace rule with the given client and filter.
-func (a *Admin) StopTrace(ctx context.Context, client, filter string) {
+// stopLocalTrace removes the trace rule with the given client and filter.
+func (a *Admin) stopLocalTrace(ctx context.Context, client, filter string) {
 	a.opts.Tracer.Stop(client, filter)
 	a.audit(ctx, actionStopTrace, describeTrace(client, filter), nil)
 }
 
 func describeTrace(client, filter string) string { return strings.TrimSpace(client + " " + filter) }
 
-// Traces returns the active trace rules and up to limit of the most recently traced messages.
-func (a *Admin) Traces(limit int) Following {
+// localTraces returns the active trace rules and up to limit of the most recently traced messages.
+func (a *Admin) localTraces(limit int) Following {
 	out := Following{Rules: []FollowRule{}, Messages: []FollowedMessage{}}
 	for _, r := range a.opts.Tracer.Rules() {
 		out.Rules = append(out.Rules, followRuleOf(r))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Tracing a topic records the steps of each message until the trace is stopped.
@@ -16,25 +17,26 @@ func TestTrace(t *testing.T) {
 		sub, pub := n.Connect("sub"), n.Connect("pub")
 		pub.Publish("a/b", "before the trace", 1)
 		sub.TrySubscribe(1, "a/#")
-		if _, err := n.Admin().StartTrace(t.Context(), "", "a/#", 0); err != nil {
+		if _, err := n.Cluster().StartTrace(t.Context(), admin.AllNodes, "", "a/#", 0); err != nil {
 			t.Fatal(err)
 		}
 		pub.Publish("a/b", "on", 1)
-		got := n.Admin().Traces(10)
-		if len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
+		got, err := n.Cluster().Traces(t.Context(), admin.AllNodes, 10)
+		if err != nil || len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
 			t.Fatalf("%+v", got)
 		}
 		m := got.Messages[0]
 		if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Kind != "received" || m.Steps[0].Client != "pub" {
 			t.Errorf("%+v", m)
 		}
-		n.Admin().StopTrace(t.Context(), "", "a/#")
+		_, _, err = n.Cluster().StopTrace(t.Context(), admin.AllNodes, "", "a/#")
+		testutil.Must(t, err)
 		pub.Publish("a/b", "after the trace", 1)
-		if got := n.Admin().Traces(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
+		if got, err := n.Cluster().Traces(t.Context(), admin.AllNodes, 10); err != nil || len(got.Rules) != 0 || len(got.Messages) != 1 {
 			t.Errorf("%+v", got)
 		}
 		var e *admin.Error
-		if _, err := n.Admin().StartTrace(t.Context(), "", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
+		if _, err := n.Cluster().StartTrace(t.Context(), admin.AllNodes, "", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
 			t.Errorf("invalid filter: %v", err)
 		}
 	})

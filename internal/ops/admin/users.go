@@ -59,9 +59,9 @@ func (a *Admin) userOf(u *users.User) User {
 	return out
 }
 
-// Users lists the users whose names contain search. after is the Next field of the previous page,
-// or "" for the first page.
-func (a *Admin) Users(search, after string, limit int) (UserPage, error) {
+// StoredUsers lists the users whose names contain search. All nodes share the list. after is the
+// Next field of the previous page, or "" for the first page.
+func (a *Admin) StoredUsers(search, after string, limit int) (UserPage, error) {
 	page, err := a.emptyUserPage()
 	if err != nil {
 		return page, err
@@ -113,8 +113,8 @@ func (a *Admin) Account(name string) Account {
 	return out
 }
 
-// User returns one user.
-func (a *Admin) User(name string) (User, error) {
+// storedUser returns one user.
+func (a *Admin) storedUser(name string) (User, error) {
 	if err := a.checkUsersReady(); err != nil {
 		return User{}, err
 	}

@@ -96,7 +96,7 @@ func (p *Presence) matches(state UserState) bool {
 }
 
 // presenceQuery selects the users with the given names or, if there are none, the first Limit
-// stored users that have a state, and that match Search and After as in Admin.Users.
+// stored users that have a state, and that match Search and After as in Admin.StoredUsers.
 type presenceQuery struct {
 	Names  []string  `json:"names,omitempty"`
 	State  UserState `json:"state,omitempty"`
@@ -259,11 +259,11 @@ type UserList struct {
 	Coverage  *NodeCoverage
 }
 
-// Users is like Admin.Users. state is empty, UserOnline, UserRefused or UserBanned. With a state, a
-// page that is not the last one may be short.
+// Users adds the presences to Admin.StoredUsers. state is empty, UserOnline, UserRefused or
+// UserBanned. With a state, a page that is not the last one may be short.
 func (c *Cluster) Users(ctx context.Context, search, after string, state UserState, limit int) (list UserList, err error) {
 	if state == "" {
-		list.UserPage, err = c.local.Users(search, after, limit)
+		list.UserPage, err = c.local.StoredUsers(search, after, limit)
 	} else {
 		list.UserPage, err = c.findUsers(ctx, presenceQuery{State: state, Search: search, After: after, Limit: limit + 1})
 	}
@@ -307,7 +307,7 @@ func (c *Cluster) findUsers(ctx context.Context, q presenceQuery) (UserPage, err
 		page.Next = names[len(names)-1]
 	}
 	for _, name := range names {
-		if u, err := c.local.User(name); err == nil {
+		if u, err := c.local.storedUser(name); err == nil {
 			page.Users = append(page.Users, u)
 		}
 	}

@@ -18,9 +18,9 @@ type EndedPasswords struct {
 	NotFound []string `json:"notFound" doc:"The names that are unknown or deleted."`
 }
 
-// User is like Admin.User, but also counts the clients of all nodes that use an old password.
+// User returns a stored user, and counts the clients of all nodes that use an old password.
 func (c *Cluster) User(ctx context.Context, name string) (User, error) {
-	u, err := c.local.User(name)
+	u, err := c.local.storedUser(name)
 	if err != nil || u.OldPasswordUntil == nil || !operator.CallerOf(ctx).Role.May(operator.View) {
 		return u, err
 	}

@@ -222,7 +222,7 @@ func (a *Admin) startWatch(w *watch) error {
 // not in the log.
 func (a *Admin) addLastValue(w *watch) {
 	t := a.opts.Topics.Get(w.sub.Filter)
-	if t == nil || t.QoS > 0 || (a.opts.Brokers != nil && !strings.HasPrefix(t.Name, "$SYS/")) {
+	if t == nil || t.QoS > 0 || (!a.cluster.IsStandalone() && !strings.HasPrefix(t.Name, "$SYS/")) {
 		return
 	}
 	rec := store.Record{Position: store.Position{Offset: -1}, Topic: t.Name, Payload: t.Value, Retain: t.Retain}

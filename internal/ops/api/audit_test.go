@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 )
 
 // auditCase is a request and the record that it must leave. input is the body of a POST, and
@@ -76,7 +77,7 @@ func TestEveryActionIsAudited(t *testing.T) {
 				s.request(method, path+"?"+c.input, "alice", "")
 			}
 
-			events := s.node.Admin().Events(admin.EventQuery{Limit: 100}).Events
+			events := admintest.Events(t, s.node.Admin(), admin.EventQuery{Limit: 100}).Events
 			if lines := strings.Count(s.log.String(), "msg=operator "); len(events) != i+1 || lines != i+1 {
 				t.Fatalf("%s left %d events and %d log lines", name, len(events)-i, lines-i)
 			}
@@ -100,7 +101,7 @@ func TestPublishersAreLoggedSparingly(t *testing.T) {
 			s.request(http.MethodPost, "/publish", "shop", `{"topic":"a"}`)
 		}
 
-		events := s.node.Admin().Events(admin.EventQuery{Limit: 100}).Events
+		events := admintest.Events(t, s.node.Admin(), admin.EventQuery{Limit: 100}).Events
 		lines := strings.Count(s.log.String(), `msg="message published through the API" topic=a user=shop`)
 		if len(events) != 0 || lines == 0 || lines == requests {
 			t.Errorf("%d requests left %d events and %d log lines", requests, len(events), lines)

@@ -168,8 +168,8 @@ func TestWaitingRequestsHaveTheirOwnLimit(t *testing.T) {
 			s.expectReply(results[i], fmt.Sprint(i))
 		}
 		cancel()
-		testutil.Eventually(t, "the abandoned requests have ended", func() bool { return s.node.Admin().Overview().RequestsWaiting == 0 })
-		if n := s.node.Admin().Overview().RequestsRefused; n != 1 {
+		testutil.Eventually(t, "the abandoned requests have ended", func() bool { return s.node.Overview().RequestsWaiting == 0 })
+		if n := s.node.Overview().RequestsRefused; n != 1 {
 			t.Errorf("%d refusals were counted", n)
 		}
 	})

@@ -36,8 +36,7 @@ func TestRoutesReportTheirCoverage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		standalone := New(admintest.Start(t, admintest.Options{}).Admin(), slog.New(slog.DiscardHandler))
 		clustered := New(admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-			o.Channel, o.PeerID = new(peerstest.Network), func() uint64 { return 1 }
-			o.Peers = func() ([]store.NodeRecord, bool) { return []store.NodeRecord{{ID: 2, TooOld: true}}, true }
+			admintest.JoinCluster(o, new(peerstest.Network), 1, store.NodeRecord{ID: 2, TooOld: true})
 		}}).Admin(), slog.New(slog.DiscardHandler))
 
 		for _, item := range clustered.huma.OpenAPI().Paths {

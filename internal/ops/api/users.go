@@ -51,7 +51,7 @@ func (api *API) userRoutes() {
 		summary: "List the MQTT users that the broker stores",
 		errors:  causes{unavailable: noUsers},
 	}, func(_ context.Context, in *list) (admin.UserPage, error) {
-		return api.admin.Users(in.Search, in.After, in.Limit)
+		return api.admin.StoredUsers(in.Search, in.After, in.Limit)
 	})
 	type one struct {
 		Username string `query:"username" required:"true" minLength:"1" doc:"The user name."`

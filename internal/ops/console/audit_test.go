@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -59,7 +60,7 @@ func TestEveryFormIsAudited(t *testing.T) {
 				b.post(path, form)
 			}
 
-			events := b.node.Admin().Events(admin.EventQuery{Limit: 100}).Events
+			events := admintest.Events(t, b.node.Admin(), admin.EventQuery{Limit: 100}).Events
 			if len(events) != i+1 {
 				t.Fatalf("%s left %d records", path, len(events)-i)
 			}

@@ -93,7 +93,7 @@ func (c *Console) banChoices(r *http.Request, id string) []banChoice {
 func (c *Console) countBanned(ctx context.Context, b *banChoice) (err error) {
 	switch {
 	case b.Value != "" && b.Kind == "client":
-		if one, err := c.Admin.Client(b.Value); err == nil && one.State != admin.Offline {
+		if state := c.Admin.StateOf(b.Value); state == admin.Online || state == admin.Elsewhere {
 			b.Connected = 1
 		}
 	case b.Value != "" && b.Kind == "user":

@@ -25,7 +25,7 @@ func (c *Console) bridges(r *http.Request) (_ page, err error) {
 	}
 
 	filter := admin.ClientFilter{Search: store.ConsumerPrefix, User: store.ConsumerPrincipal}
-	sessions, err := c.Admin.Clients(&admin.ClientQuery{ClientFilter: filter, Limit: admin.MaxPageSize})
+	sessions, err := c.Admin.Cluster().Clients(r.Context(), &admin.ClientQuery{ClientFilter: filter, Limit: admin.MaxPageSize, Brief: true})
 	if err == nil { // the bridges themselves help to find out what is wrong with the store
 		p.Others = slices.DeleteFunc(sessions.Clients, func(e admin.ClientEntry) bool {
 			return e.Bridge != "" || slices.ContainsFunc(p.Bridges, func(b admin.Bridge) bool { return b.Session == e.ID })

@@ -54,7 +54,7 @@ func TestQuestions(t *testing.T) {
 			t.Errorf("after lifting the ban:\n%s", page)
 		}
 		b.confirm("/client/delete?id=" + query)
-		if b.node.Admin().IsClient(id) {
+		if b.node.Admin().StateOf(id) != "" {
 			t.Error("the session still exists")
 		}
 	})

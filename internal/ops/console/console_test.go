@@ -26,9 +26,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers/peerstest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -60,10 +60,7 @@ func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 }
 
 // clustered makes the node a member of a cluster, whose console has every route.
-func clustered(o *admin.Options) {
-	o.Peers = func() ([]store.NodeRecord, bool) { return nil, true }
-	o.PeerID = func() uint64 { return 1 }
-}
+func clustered(o *admin.Options) { admintest.JoinCluster(o, new(peerstest.Network), 1) }
 
 // openNode is like open for a node with any options.
 func openNode(t *testing.T, login bool, o admintest.Options) *browser {
@@ -153,7 +150,7 @@ func TestNamesAreEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, false)
 		const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
-		if _, err := b.node.Admin().StartTrace(t.Context(), "", "#", 0); err != nil {
+		if _, err := b.node.Cluster().StartTrace(t.Context(), admin.AllNodes, "", "#", 0); err != nil {
 			t.Fatal(err)
 		}
 		c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })

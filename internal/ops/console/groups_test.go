@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -49,7 +50,7 @@ func TestGroupsShowWhoHoldsMessages(t *testing.T) {
 		b.expectWords("/groups?after=$share/h98/x", "groups $share/h99/x")
 		b.expectWords("/groups?name=$share/g/jobs", "These are the 100 members")
 		b.expectWords("/clients?subscription=$share/g/jobs", "102 matching clients")
-		all, err := b.node.Admin().Groups()
+		all, _, err := b.node.Cluster().Groups(t.Context(), admin.AllNodes)
 		testutil.Must(t, err)
 		if g := all[0]; len(g.Members) != 100 || len(g.Unacknowledged) != 100 || g.Members[99] != "z-stuck" {
 			t.Errorf("got %+v", g)

@@ -26,7 +26,7 @@ var trafficCharts = []historyChart{
 	},
 }
 
-// resourceCharts returns the charts for a result of Admin.Series.
+// resourceCharts returns the charts for a result of Cluster.Series.
 func resourceCharts(s admin.Series, standalone bool) []*chart {
 	var all []historyChart
 	// not every system reports these

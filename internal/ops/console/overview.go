@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
@@ -26,29 +27,44 @@ type overviewPage struct {
 	Charts         []*chart
 }
 
-func (c *Console) overview(r *http.Request) (page, error) {
-	overview, nodes := c.Admin.Cluster().Overview()
-	q := r.URL.Query()
+func (c *Console) overview(r *http.Request) (_ page, err error) {
+	ctx, q, cluster := r.Context(), r.URL.Query(), c.Admin.Cluster()
+	overview, nodes := cluster.Overview()
 	p := &overviewPage{
 		Overview: overview, Load: overview.Total(), OfflineDevices: c.Admin.OfflineDevices(&overview), Nodes: nodes,
-		Problems: c.collectProblems(&overview, nodes), Refusals: c.Admin.Refusals(fewRows), Slowest: c.topDevices(admin.ByLag),
-		TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
+		Problems: c.collectProblems(&overview, nodes), Refusals: c.Admin.LocalRefusals(fewRows), Coverage: c.Admin.TopicCoverage(),
 		Day: q.Get("span") == "day", Resources: q.Get("charts") == "resources",
 	}
-	if len(p.Refusals)+len(p.Slowest) == 0 {
-		p.Busiest = c.topDevices(admin.BySent)
+	if err := c.addRankings(ctx, p); err != nil {
+		return nil, err
 	}
 
-	if p.Resources {
-		p.Charts = resourceCharts(c.Admin.Series(p.Day), overview.Store == "embedded")
-	} else {
-		p.Charts = chartsOf(c.Admin.Cluster().Totals(p.Day, &p.Load), trafficCharts)
+	if !p.Resources {
+		p.Charts = chartsOf(cluster.Totals(p.Day, &p.Load), trafficCharts)
+		return p, nil
 	}
-	return p, nil
+	series, err := cluster.Series(ctx, admin.ThisNode, p.Day)
+	p.Charts = resourceCharts(series, cluster.IsStandalone())
+	return p, err
 }
 
-// topDevices is Admin.Top without the bridges and webhooks.
-func (c *Console) topDevices(by string) []admin.Busy {
-	all := slices.DeleteFunc(c.Admin.Top(by, pageRows), func(b admin.Busy) bool { return admin.IsConsumer(b.ID, b.User) })
-	return all[:min(len(all), fewRows)]
+// addRankings adds this node's slowest and busiest devices, and its busiest topics.
+func (c *Console) addRankings(ctx context.Context, p *overviewPage) (err error) {
+	p.Slowest, err = c.topDevices(ctx, admin.ByLag)
+	if err != nil {
+		return err
+	}
+	p.Busiest, err = c.topDevices(ctx, admin.BySent)
+	if err != nil {
+		return err
+	}
+	p.TopTopics, _, err = c.Admin.Cluster().TopTopics(ctx, admin.ThisNode, false, fewRows)
+	return err
+}
+
+// topDevices is Cluster.Top for this node, without the bridges and webhooks.
+func (c *Console) topDevices(ctx context.Context, by string) ([]admin.Busy, error) {
+	all, _, err := c.Admin.Cluster().Top(ctx, admin.ThisNode, by, pageRows)
+	all = slices.DeleteFunc(all, func(b admin.Busy) bool { return admin.IsConsumer(b.ID, b.User) })
+	return all[:min(len(all), fewRows)], err
 }

@@ -76,7 +76,7 @@ func (c *Console) withActions(p admin.Problem) problem {
 
 // releaseAction makes a subscriber give up the messages that it holds.
 func (c *Console) releaseAction(id string) action {
-	if one, err := c.Admin.Client(id); err == nil && one.State == admin.Offline {
+	if c.Admin.StateOf(id) == admin.Offline {
 		return action{"Delete session…", address("/client/delete", "id", id)}
 	}
 	return action{"Disconnect…", address("/client/disconnect", "id", id)}

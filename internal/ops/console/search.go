@@ -17,7 +17,7 @@ func (c *Console) search(r *http.Request) (page, error) {
 	to := address("/clients", "search", words)
 	switch {
 	case words == "":
-	case c.Admin.IsClient(words):
+	case c.Admin.StateOf(words) != "":
 		to = clientPath(words)
 	case c.isUser(words):
 		to = userPath(words)
@@ -25,7 +25,7 @@ func (c *Console) search(r *http.Request) (page, error) {
 		to = address("/topics", "filter", words)
 	case strings.Contains(words, "/"):
 		to = address("/topics", "search", words)
-	case len(c.Admin.Events(admin.EventQuery{Client: words, Limit: 1}).Events) > 0:
+	case c.hasEvents(r.Context(), words):
 		to = clientPath(words) // it has left, or it was refused
 	case c.matchesClients(r.Context(), words):
 	case c.matchesUsers(words):
@@ -41,13 +41,21 @@ func (c *Console) isUser(name string) bool {
 	return account.Stored != nil || account.Elsewhere != ""
 }
 
+func (c *Console) hasEvents(ctx context.Context, client string) bool {
+	ctx, cancel := context.WithTimeout(ctx, extraTimeout)
+	defer cancel()
+	q := admin.ClusterEventQuery{EventQuery: admin.EventQuery{Client: client, Limit: 1}, Node: admin.AllNodes}
+	found, err := c.Admin.Cluster().Events(ctx, q)
+	return err == nil && len(found.Events) > 0
+}
+
 func (c *Console) matchesClients(ctx context.Context, words string) bool {
 	clients, err := c.Admin.Cluster().Clients(ctx, &admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: words}, Brief: true})
 	return err != nil || clients.Total > 0
 }
 
 func (c *Console) matchesUsers(words string) bool {
-	users, err := c.Admin.Users(words, "", 1)
+	users, err := c.Admin.StoredUsers(words, "", 1)
 	return err == nil && len(users.Users) > 0
 }
 

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"strings"
 
@@ -33,7 +34,7 @@ func (c *Console) topics(r *http.Request) (_ page, err error) {
 	if filter != "" {
 		p.Topic, err = c.topic(r, filter)
 	} else {
-		p.Busiest = c.busiestTopics(p.ByBytes)
+		p.Busiest, err = c.busiestTopics(r.Context(), p.ByBytes)
 	}
 	if err != nil {
 		return nil, err
@@ -52,12 +53,13 @@ func (c *Console) topics(r *http.Request) (_ page, err error) {
 	return p, nil
 }
 
-// busiestTopics is like Admin.TopTopics, but has their values.
-func (c *Console) busiestTopics(byBytes bool) (all []*admin.TopicInfo) {
-	for _, busy := range c.Admin.TopTopics(byBytes, fewRows) {
+// busiestTopics returns this node's busiest topics, with their values.
+func (c *Console) busiestTopics(ctx context.Context, byBytes bool) (all []*admin.TopicInfo, _ error) {
+	top, _, err := c.Admin.Cluster().TopTopics(ctx, admin.ThisNode, byBytes, fewRows)
+	for _, busy := range top {
 		if info := c.Admin.Topic(busy.Topic); info != nil {
 			all = append(all, info)
 		}
 	}
-	return all
+	return all, err
 }

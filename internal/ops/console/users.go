@@ -36,7 +36,7 @@ type usersPage struct {
 func (c *Console) users(r *http.Request) (_ page, err error) {
 	p := &usersPage{Search: r.FormValue("search"), After: r.FormValue("after"), Role: operator.CallerOf(r.Context()).Role}
 	if !p.Role.May(operator.View) {
-		p.UserPage, err = c.Admin.Users(p.Search, p.After, pageRows)
+		p.UserPage, err = c.Admin.StoredUsers(p.Search, p.After, pageRows)
 		return p, err
 	}
 	p.State = admin.UserState(r.FormValue("state"))
@@ -52,7 +52,7 @@ type setUserPage struct {
 
 func (c *Console) confirmSetUser(r *http.Request) (page, error) {
 	name := r.FormValue("username")
-	if _, err := c.Admin.User(name); err != nil { // a pasted name often brings white space along
+	if c.Admin.Account(name).Stored == nil { // a pasted name often brings white space along
 		name = strings.TrimSpace(name)
 	}
 
@@ -115,7 +115,7 @@ func (c *Console) endOld(r *http.Request) (page, error) {
 type deleteUserPage struct{ Name string }
 
 func (c *Console) confirmDeleteUser(r *http.Request) (page, error) {
-	u, err := c.Admin.User(r.FormValue("username"))
+	u, err := c.Admin.Cluster().User(r.Context(), r.FormValue("username"))
 	return &deleteUserPage{u.Username}, err
 }
 

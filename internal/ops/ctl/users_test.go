@@ -18,7 +18,7 @@ import (
 
 func (n *node) expectUsers(want int) {
 	n.t.Helper()
-	if page, err := n.Admin().Users("", "", 1); err != nil || page.Total != want {
+	if page, err := n.Admin().StoredUsers("", "", 1); err != nil || page.Total != want {
 		n.t.Errorf("%d users, want %d: %v", page.Total, want, err)
 	}
 }

@@ -36,7 +36,7 @@ func TestPublishedWhenDueAndInOrder(t *testing.T) {
 		n.awaitPending(count + 2)
 		n.expectNothing(sub, "t/a")
 
-		clients, err := n.Admin().Clients(&admin.ClientQuery{Limit: 100})
+		clients, err := n.Cluster().Clients(t.Context(), &admin.ClientQuery{Limit: 100})
 		testutil.Must(t, err)
 		if sessions := n.opts.Store.CountSessions(); len(clients.Clients) != 3 || sessions != 2 {
 			t.Errorf("there are %d sessions, and the clients are %+v", sessions, clients.Clients)

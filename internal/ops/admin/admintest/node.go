@@ -28,6 +28,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -214,6 +215,31 @@ func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Clien
 func (n *Node) AwaitEnd(id string) {
 	n.t.Helper()
 	testutil.Eventually(n.t, id+" has disconnected", func() bool {
-		return n.sessions.Client(id) == nil && len(n.admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
+		return n.sessions.Client(id) == nil && len(Events(n.t, n.admin, admin.EventQuery{Client: id, What: "disconnected"}).Events) > 0
 	})
+}
+
+// Cluster returns the entrance to the operations whose result depends on the node.
+func (n *Node) Cluster() *admin.Cluster { return n.Admin().Cluster() }
+
+// Overview returns the node's state.
+func (n *Node) Overview() admin.Overview {
+	o, _ := n.Cluster().Overview()
+	return o
+}
+
+// Events returns a page of one node's events.
+func Events(t testing.TB, a *admin.Admin, q admin.EventQuery) admin.EventPage {
+	t.Helper()
+	p, err := a.Cluster().Events(context.Background(), admin.ClusterEventQuery{EventQuery: q})
+	testutil.Must(t, err)
+	return p
+}
+
+// JoinCluster makes a node the member of a cluster with the given ID. others are the nodes that its
+// session log lists.
+func JoinCluster(o *admin.Options, channel store.Channel, id uint64, others ...store.NodeRecord) {
+	o.Channel, o.PeerID = channel, func() uint64 { return id }
+	o.Peers = func() ([]store.NodeRecord, bool) { return others, true }
+	o.Brokers, o.Queues = func() []admin.Broker { return nil }, func() []admin.Queue { return nil }
 }
