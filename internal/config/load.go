@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 // Options lists the sources of a configuration. The zero value yields the defaults.
@@ -328,7 +330,7 @@ func quoteValue(k *Key, value string) string {
 	}
 	value = k.mask(value)
 	if len(value) > maxBytes {
-		value = value[:maxBytes] + "..."
+		value = textutil.Truncate(value, maxBytes) + "..."
 	}
 	return fmt.Sprintf("%q", value)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 // List is one node's set of bans. It is safe for concurrent use.
@@ -84,7 +85,7 @@ func (l *List) add(b Ban, duration time.Duration) (Ban, error) {
 	if len(b.Reason) > maxReason {
 		return Ban{}, fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalid, maxReason)
 	}
-	b.By = b.By[:min(len(b.By), maxValue)]
+	b.By = textutil.Truncate(b.By, maxValue)
 	if duration > 0 {
 		l.setExpiry(&b, duration)
 	}

@@ -21,7 +21,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
-	"unicode/utf8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 const (
@@ -247,9 +248,5 @@ func truncateString(s string) string {
 	if len(s) <= maxValueLen {
 		return s
 	}
-	end := maxValueLen
-	for end > maxValueLen-utf8.UTFMax && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return fmt.Sprintf("%s... (%d bytes)", s[:end], len(s))
+	return fmt.Sprintf("%s... (%d bytes)", textutil.Truncate(s, maxValueLen), len(s))
 }

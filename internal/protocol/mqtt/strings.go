@@ -22,15 +22,3 @@ func validString(b []byte) bool {
 func hasWildcard(b []byte) bool {
 	return bytes.IndexByte(b, '#') >= 0 || bytes.IndexByte(b, '+') >= 0
 }
-
-// truncateString shortens s to at most maxString bytes, without splitting a character.
-func truncateString(s string) string {
-	if len(s) <= maxString {
-		return s
-	}
-	n := maxString
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
-}

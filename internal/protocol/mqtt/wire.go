@@ -3,6 +3,8 @@ package mqtt
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 func malformed(reason string) *Error     { return &Error{Code: MalformedPacket, Reason: reason} }
@@ -233,7 +235,7 @@ func varintSize(n int) int {
 }
 
 func appendString(dst []byte, s string) []byte {
-	s = truncateString(s)
+	s = textutil.Truncate(s, maxString)
 	return append(appendUint16(dst, uint16(len(s))), s...)
 }
 

@@ -2,10 +2,13 @@ package events
 
 import (
 	"encoding/json"
-	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
+
+// maxReason limits Body.Reason, which a client can supply. It is in bytes.
+const maxReason = 256
 
 // Body is the JSON payload of an event. Fields that do not apply are omitted.
 type Body struct {
@@ -54,21 +57,8 @@ func body(e *session.Event, node string) []byte {
 func (b *Body) end(e *session.Ending) {
 	b.By, b.Reason = [...]string{
 		session.Network: "network", session.ByClient: "client", session.ByServer: "server",
-	}[e.By], truncate(e.Reason)
+	}[e.By], textutil.Truncate(e.Reason, maxReason)
 	if e.By != session.Network {
 		b.ReasonCode = new(int(e.Code))
 	}
-}
-
-// truncate limits the length of a string that a client supplied.
-func truncate(s string) string {
-	const limit = 256
-	if len(s) <= limit {
-		return s
-	}
-	end := limit
-	for !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end]
 }

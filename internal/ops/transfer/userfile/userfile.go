@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 const (
@@ -155,7 +156,7 @@ func (r *Reader) addNote(note string) {
 }
 
 func (r *Reader) ignore(column string) {
-	column = strings.ToValidUTF8(column[:min(len(column), 40)], "?")
+	column = strings.ToValidUTF8(textutil.Truncate(column, 40), "?")
 	if column != "" && len(r.Ignored) < maxIgnored && !slices.Contains(r.Ignored, column) {
 		r.Ignored = append(r.Ignored, column)
 	}

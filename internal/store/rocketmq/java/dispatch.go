@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
@@ -39,7 +40,7 @@ func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (wi
 	out, left = e.AddLMQs(out, topic, (*table)[first], p.mayWrite)
 	if left > 0 {
 		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it",
-			"topic", topic[:min(len(topic), codec.MaxLMQName)], "queues", left,
+			"topic", textutil.Truncate(topic, codec.MaxLMQName), "queues", left,
 			"hint", "its topic contains a comma or a control character or is too long, "+
 				"it matches more filters than fit into a message, or maxLmqQueues has been reached")
 	}
