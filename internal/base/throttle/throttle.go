@@ -11,7 +11,8 @@
 //
 // Debug lines are only useful in context, so 100 of them are allowed per period. Values that a
 // client can choose, such as topics, are truncated to 256 bytes. As a result, a cause logs at most
-// a few KiB per period, or a few hundred KiB at debug level.
+// a few KiB per period, or a few hundred KiB at debug level. The field "hint" is logged whole, so
+// it must not contain text from a client.
 package throttle
 
 import (
@@ -102,8 +103,12 @@ func (l *Logger) LogByAddress(level slog.Level, from netip.Addr, msg string, arg
 		return
 	}
 	short := make([]any, 0, len(args)+4)
-	for _, a := range args {
-		short = append(short, truncate(a))
+	for i, a := range args {
+		isHint := i%2 == 1 && args[i-1] == "hint"
+		if !isHint {
+			a = truncate(a)
+		}
+		short = append(short, a)
 	}
 	if suppressed.all > 0 {
 		short = append(short, "similar", suppressed.all)

@@ -205,6 +205,15 @@ func TestLongValues(t *testing.T) {
 	}
 }
 
+func TestHintsAreLoggedWhole(t *testing.T) {
+	l, out := newTest(slog.LevelInfo)
+	hint, topic := strings.Repeat("h", 2*maxValueLen), strings.Repeat("t", 2*maxValueLen)
+	l.Info("m", "client", "hint", "topic", topic, "hint", hint)
+	if got := out.String(); !strings.Contains(got, "hint="+hint+"\n") || strings.Contains(got, topic) {
+		t.Errorf("want the whole hint and a truncated topic in %s", got)
+	}
+}
+
 // All messages that go through a Handler share one cause, regardless of their text.
 func TestHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
