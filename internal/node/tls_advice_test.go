@@ -95,6 +95,7 @@ func TestTLSAdviceHelps(t *testing.T) {
 	root, other := certtest.Root(t, "root"), certtest.Root(t, "other")
 	middle := root.Issue("middle", certtest.CA)
 	server, withRSA, device := root.Issue("server"), root.Issue("server", certtest.RSA), root.Issue("device")
+	stolen := root.Issue("stolen", certtest.Serial(7))
 	serve := func(c *certtest.Cert) func(*installation) {
 		return func(in *installation) { in.files["c"], in.files["k"] = certtest.PEM(c), c.KeyPEM() }
 	}
@@ -150,6 +151,27 @@ func TestTLSAdviceHelps(t *testing.T) {
 			"expired client", present(root.Issue("old", certtest.Expired)),
 			[]string{"the client certificate has expired", `subject="CN=old"`},
 			present(device),
+		},
+		{
+			"revoked client", func(in *installation) {
+				present(stolen)(in)
+				in.keys["@crlFile"], in.files["crl"] = "crl", root.CRLPEM(stolen)
+			},
+			[]string{"the client certificate has been revoked", `subject="CN=stolen" issuer="CN=root"`},
+			present(device),
+		},
+		{
+			"expired client without a subject", present(root.Issue("", certtest.Expired)),
+			[]string{"the client certificate has expired", "subject=localhost"},
+			present(device),
+		},
+		{
+			"client without a user name", func(in *installation) {
+				present(device)(in)
+				in.keys["@login"], in.keys["certificateUser"] = "certificate", "email"
+			},
+			[]string{"the certificate has no user name", `the certificate of \"CN=device\"`},
+			setKey("certificateUser", "commonName"),
 		},
 		{"server's certificate as a client", present(root.Issue("device", forServers)), []string{"usage clientAuth"}, present(device)},
 		{

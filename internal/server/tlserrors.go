@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -107,7 +108,7 @@ func (l *listener) explainHello(err error, hello *clientHello) *mqtt.Error {
 		var fields []any
 		if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(e.UnverifiedCertificates) > 0 {
 			c := e.UnverifiedCertificates[0]
-			fields = []any{"subject", fmt.Sprintf("%.200s", c.Subject), "issuer", fmt.Sprintf("%.200s", c.Issuer)}
+			fields = []any{"subject", fmt.Sprintf("%.200s", auth.SubjectOf(c)), "issuer", fmt.Sprintf("%.200s", c.Issuer)}
 		}
 		return say(clientCertificateFailures[i].reason, clientCertificateFailures[i].hint, fields...)
 	}

@@ -1,8 +1,10 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
+	"fmt"
 )
 
 // The certificate fields that can supply the user name.
@@ -32,6 +34,9 @@ func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
 		return Identity{Err: errors.New("no client certificate")}, NotKnown
 	}
 	if err := CheckPrincipal(name); err != nil {
+		if cert := r.Certificate(); cert != nil {
+			err = fmt.Errorf("the certificate of %.150q: %w", SubjectOf(cert), err)
+		}
 		return Identity{Err: err}, NamelessCertificate
 	}
 	return Identity{Principal: name}, Allowed
@@ -52,4 +57,14 @@ func (c *Certificate) nameIn(cert *x509.Certificate) string {
 		return cert.URIs[0].String()
 	}
 	return ""
+}
+
+// SubjectOf names the holder of a certificate for the log. A certificate may have an empty subject,
+// and is then known by its first alternative name [RFC 5280, 4.1.2.6].
+func SubjectOf(cert *x509.Certificate) string {
+	subject := cert.Subject.String()
+	for _, field := range []string{DNSName, URIName, EmailName} {
+		subject = cmp.Or(subject, (&Certificate{Name: field}).nameIn(cert))
+	}
+	return subject
 }

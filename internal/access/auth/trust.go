@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Errors of Trust.VerifyConnection.
+// The errors of Trust.VerifyConnection wrap one of these.
 var (
 	ErrRevoked   = errors.New("client certificate was revoked")
 	ErrUntrusted = errors.New("client certificate signed by unknown authority")
@@ -52,12 +52,15 @@ func (t *Trust) SetCAs(cas []*x509.Certificate) {
 func (t *Trust) SetRevoked(r *Revoked) { t.revoked.Store(r) }
 
 // VerifyConnection is the callback for tls.Config.VerifyConnection. It also runs for resumed TLS
-// sessions.
+// sessions. Like the errors of crypto/tls, its error carries the refused certificate.
 func (t *Trust) VerifyConnection(s tls.ConnectionState) error {
 	if len(s.VerifiedChains) == 0 {
 		return nil
 	}
-	return t.verify(s.VerifiedChains)
+	if err := t.verify(s.VerifiedChains); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+	}
+	return nil
 }
 
 // verify succeeds if one of the chains contains a trusted CA and no revoked certificate.
