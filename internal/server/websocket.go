@@ -94,8 +94,8 @@ func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client ne
 		return client, http.StatusForbidden, &mqtt.Error{
 			Reason: "the origin of the web page is not allowed",
 			LogFields: []any{
-				"origin", r.Header.Get("Origin"), "key", "allowedOrigins", "hint",
-				"add the origin to allowedOrigins, or require all clients to authenticate",
+				"origin", r.Header.Get("Origin"), "key", "allowedOrigins",
+				"hint", "if you trust the page, add its origin to allowedOrigins and restart the broker",
 			},
 		}
 	case !offersMQTT(r.Header):
