@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -44,14 +45,46 @@ func Read(path string, maxBytes int64) ([]byte, error) {
 // permissionHint returns a shell command that the operator can run to give this process read access
 // to a file.
 func permissionHint(path string) string {
-	if os.Getgid() < 0 { // Windows
+	// The effective group decides. It differs from the real one while root tries out runAsUser.
+	gid := os.Getegid()
+	if gid < 0 { // Windows
 		return ""
 	}
-	group := strconv.Itoa(os.Getgid())
+	group := strconv.Itoa(gid)
 	if g, err := user.LookupGroupId(group); err == nil {
 		group = g.Name
 	}
+	if dir := closedDirectory(path); dir != "" {
+		return fmt.Sprintf("; move the file to a directory that this user may enter, or run as root: chgrp %s %q && chmod g+x %[2]q",
+			group, dir)
+	}
 	return fmt.Sprintf("; run as root: chgrp %s %q && chmod g+r %[2]q", group, path)
+}
+
+// closedDirectory returns the first directory on the way to path that this process may not enter,
+// or "" if there is none. It follows symbolic links, such as those of certbot.
+func closedDirectory(path string) string {
+	const maxSteps = 255 // the parent of "." is ".", so the walk could otherwise be endless
+	for range maxSteps {
+		info, err := os.Stat(path)
+		switch {
+		case err == nil && info.IsDir():
+			return path
+		case !errors.Is(err, fs.ErrPermission):
+			return ""
+		}
+
+		target, err := os.Readlink(path)
+		switch {
+		case err != nil:
+			path = filepath.Dir(path)
+		case filepath.IsAbs(target):
+			path = target
+		default:
+			path = filepath.Join(filepath.Dir(path), target)
+		}
+	}
+	return ""
 }
 
 // Decode converts the contents of a text file to UTF-8 without a byte order mark. It recognizes
