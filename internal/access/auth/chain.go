@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 )
@@ -94,6 +95,7 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 func decide(methods []Method, r *Request) (who Identity, result Result, by string) {
 	var errs []string
 	unavailable := false // a later method can still admit the client, but not refuse it for good
+	deleted := false
 	for i, l := range methods {
 		if m, ok := l.Authenticator.(passwordMethod); ok {
 			who, result = m.verify(r)
@@ -109,6 +111,8 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 			return who.explainPrecedence(r.Username, l, methods[i+1:]), result, l.Name
 		case result != NotKnown:
 			return who.yieldToEarlier(methods), result, l.Name
+		case errors.Is(who.Err, ErrUserDeleted):
+			deleted = true
 		case who.Err != nil:
 			errs = append(errs, l.Name+": "+who.Err.Error())
 		}
@@ -116,6 +120,8 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 	switch {
 	case unavailable:
 		return Identity{}, UsersUnavailable, LoginUsers
+	case deleted:
+		return Identity{Err: fmt.Errorf("%s: %w", strings.Join(append(errs, LoginUsers), "; "), ErrUserDeleted)}, NotKnown, ""
 	case errs == nil:
 		return Identity{}, NotKnown, ""
 	}

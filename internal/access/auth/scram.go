@@ -114,6 +114,8 @@ func beginScram(method string, r *Request, nonce func() string, methods ...passw
 			if h != nil {
 				return h.credentials(), nil
 			}
+		} else if slices.ContainsFunc(methods, func(m passwordMethod) bool { return hasDeleted(m, name) }) {
+			e.who.Err = ErrUserDeleted
 		}
 		return decoy, nil
 	})
@@ -125,6 +127,11 @@ func beginScram(method string, r *Request, nonce func() string, methods ...passw
 	}
 	e.conversation = server.NewConversation()
 	return e
+}
+
+func hasDeleted(m passwordMethod, name string) bool {
+	u, ok := m.(*Users)
+	return ok && u.isDeleted(name)
 }
 
 // decoyCredentials returns fake credentials for a user who does not exist or has no SCRAM hash. No
@@ -176,6 +183,7 @@ func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result R
 	case e.name == "":
 		who.Err = errors.New("the client's first message is not valid SCRAM")
 	case e.result != Allowed:
+		who.Err = e.who.Err
 		return nil, who, e.result
 	}
 	return nil, who, WrongProof

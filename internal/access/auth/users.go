@@ -15,6 +15,8 @@ type UserList interface {
 	Count() int
 	// Hashes returns the hashes of a user's valid passwords, newest first, or nil.
 	Hashes(name string) []string
+	// IsDeleted reports whether an operator has deleted a user, and has not added it again.
+	IsDeleted(name string) bool
 	// DecoyHashes returns the Hashes of the name that an arbitrary number selects.
 	DecoyHashes(n uint64) []string
 }
@@ -56,6 +58,9 @@ func (u *Users) verify(r *Request) (Identity, Result) {
 	}
 	hashes := u.list.Hashes(r.Username)
 	if hashes == nil {
+		if u.isDeleted(r.Username) {
+			return Identity{Err: ErrUserDeleted}, NotKnown
+		}
 		if u.list.Count() == 0 { // the log does not mention a feature that is not in use
 			return Identity{}, NotKnown
 		}
@@ -69,6 +74,15 @@ func (u *Users) verify(r *Request) (Identity, Result) {
 	default:
 		return Identity{}, result
 	}
+}
+
+func (u *Users) isDeleted(name string) bool { return name != u.except && u.list.IsDeleted(name) }
+
+// ErrUserDeleted is wrapped by Identity.Err if an operator has deleted the stored user, and no
+// other method recognizes the client. The client gets the same answer as for a wrong password.
+var ErrUserDeleted error = &HintError{
+	Err:  errors.New("the user was deleted"),
+	Hint: "an operator has deleted this user; only if that was a mistake, give it a new password with rocketmqtt users set USER",
 }
 
 // errWrongUserPassword suggests no new password. The usual cause is a device that has missed a

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/xdg-go/scram"
@@ -14,6 +15,7 @@ type userMap map[string][]string
 func (m userMap) Ready() bool                 { return m != nil }
 func (m userMap) Count() int                  { return len(m) }
 func (m userMap) Hashes(name string) []string { return m[name] }
+func (m userMap) IsDeleted(name string) bool  { return name == "deleted" }
 func (m userMap) DecoyHashes(uint64) []string { return m["slow"] }
 
 func TestUsersInChain(t *testing.T) {
@@ -43,6 +45,7 @@ func TestUsersInChain(t *testing.T) {
 		{ready, "both", generated, WrongPassword, 2},
 		{ready, "fleet", generated, BadCredentials, 2},
 		{ready, "nobody", "chosen", NotKnown, 2},
+		{ready, "deleted", "chosen", NotKnown, 2},
 
 		{unread, "pump", generated, UsersUnavailable, 0},
 		{unread, "both", "wrong", WrongPassword, 1},
@@ -54,6 +57,9 @@ func TestUsersInChain(t *testing.T) {
 		who, got := tt.chain.Authenticate(r)
 		if got != tt.want || hashes != tt.slowHashes || (got == Allowed) != (who.Principal == tt.user) {
 			t.Errorf("row %d: result %d as %q after %d slow hashes", i, got, who.Principal, hashes)
+		}
+		if errors.Is(who.Err, ErrUserDeleted) != (tt.user == "deleted") {
+			t.Errorf("row %d: the error is %v", i, who.Err)
 		}
 	}
 }
@@ -74,5 +80,22 @@ func TestImportedUserKeepsScram(t *testing.T) {
 		if got != want || (got == Allowed) != (chain.Stats().Users.Load() == 1) {
 			t.Errorf("got %d, want %d", got, want)
 		}
+	}
+}
+
+func TestDeletedUserWithScram(t *testing.T) {
+	client, err := scram.SHA256.NewClient("deleted", "secret", "")
+	testutil.Must(t, err)
+	conversation := client.NewConversation()
+	exchange := NewChain(Method{LoginUsers, NewUsers(userMap{}, "")}).Begin(ScramSHA256, &Request{})
+	var who Identity
+	got := Continues
+	for answer := []byte(nil); got == Continues; {
+		data, err := conversation.Step(string(answer))
+		testutil.Must(t, err)
+		answer, who, got = exchange.Step([]byte(data))
+	}
+	if got != WrongProof || !errors.Is(who.Err, ErrUserDeleted) {
+		t.Errorf("got %d and %v", got, who.Err)
 	}
 }

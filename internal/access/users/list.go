@@ -117,6 +117,12 @@ func (l *List) Ready() bool { return l.cluster == nil || l.cluster.HasList() }
 // Hashes implements auth.UserList.
 func (l *List) Hashes(name string) []string { return l.validHashes(l.Get(name)) }
 
+// IsDeleted implements auth.UserList.
+func (l *List) IsDeleted(name string) bool {
+	e := l.Get(name)
+	return e != "" && !e.isLive()
+}
+
 // DecoyHashes implements auth.UserList.
 func (l *List) DecoyHashes(n uint64) []string { return l.validHashes(l.Pick(n)) }
 
