@@ -49,43 +49,43 @@ func (c *Change) Validate() error {
 	case err != nil:
 		return err
 	case len(c.Password) > maxPassword:
-		return fmt.Errorf("%w: the password is longer than %d bytes", ErrInvalid, maxPassword)
+		return invalid("the password is longer than %d bytes", maxPassword)
 	case c.KeepOld < 0 || c.KeepOld > maxKeepOld:
-		return fmt.Errorf("%w: the old password can be kept for 0 seconds to 10 years", ErrInvalid)
+		return invalid("the old password can be kept for 0 seconds to 10 years")
 	case c.Hash == "":
 		return nil
 	case c.Password != "":
-		return fmt.Errorf("%w: it has both a password and a hash", ErrInvalid)
+		return invalid("it has both a password and a hash")
 	}
 	return checkHash(c.Hash)
 }
 
 func checkName(name string) error {
 	if len(name) > maxName {
-		return fmt.Errorf("%w: the user name is longer than %d bytes", ErrInvalid, maxName)
+		return invalid("the user name is longer than %d bytes", maxName)
 	}
 	if name == "$bridge" { // store.ConsumerPrincipal, whose sessions are trusted
-		return fmt.Errorf("%w: the user name $bridge is reserved", ErrInvalid)
+		return invalid("the user name $bridge is reserved")
 	}
 	if err := auth.CheckPrincipal(name); err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
+		return invalid("%v", err)
 	}
 	return nil
 }
 
 func checkHash(hash string) error {
 	if len(hash) > maxHash || strings.ContainsFunc(hash, unicode.IsControl) {
-		return fmt.Errorf("%w: the hash is too long or contains control characters", ErrInvalid)
+		return invalid("the hash is too long or contains control characters")
 	}
 	if err := auth.CheckUserHash(hash); err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
+		return invalid("%v", err)
 	}
 	return nil
 }
 
 func checkBatch(size int) error {
 	if size > MaxBatch {
-		return fmt.Errorf("%w: one call can change at most %d users", ErrInvalid, MaxBatch)
+		return invalid("one call can change at most %d users", MaxBatch)
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func validateAll(changes []Change) error {
 			return err
 		}
 		if seen[c.Name] {
-			return fmt.Errorf("%w: %q appears twice", ErrInvalid, c.Name)
+			return invalid("%q appears twice", c.Name)
 		}
 		seen[c.Name] = true
 	}

@@ -3,7 +3,6 @@ package users
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"time"
 
@@ -35,9 +34,9 @@ func (r *Record) Validate() error {
 	deleted := r.Hash == ""
 	switch {
 	case !r.fields().isOrdered() || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
-		return fmt.Errorf("%w: its versions are inconsistent", ErrInvalid)
+		return invalid("its versions are inconsistent")
 	case len(r.Old) > maxOld || (deleted && len(r.Old) > 0):
-		return fmt.Errorf("%w: it has too many old passwords", ErrInvalid)
+		return invalid("it has too many old passwords")
 	case deleted:
 		return checkName(r.Name)
 	}

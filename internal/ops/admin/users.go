@@ -346,19 +346,23 @@ func (a *Admin) checkUsersReady() error {
 }
 
 func invalidUser(item string, err error) error {
-	return usersError(fmt.Errorf("%w: %s: %s", users.ErrInvalid, item, strings.TrimPrefix(err.Error(), users.ErrInvalid.Error()+": ")))
+	return invalidUsers(item + ": " + users.Detail(err))
+}
+
+func invalidUsers(detail string) error {
+	return &Error{Kind: Invalid, Title: "invalid user", Detail: detail, Hint: "nothing was changed; correct the request"}
 }
 
 // usersError converts an error of package users to an Error. It returns nil for nil.
 func usersError(err error) error {
 	problem := func(kind Kind, title, hint string) error {
-		return &Error{Kind: kind, Title: title, Detail: strings.TrimPrefix(err.Error(), title+": "), Hint: hint}
+		return &Error{Kind: kind, Title: title, Detail: err.Error(), Hint: hint}
 	}
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, users.ErrInvalid):
-		return problem(Invalid, "invalid user", "nothing was changed; correct the request")
+		return invalidUsers(users.Detail(err))
 	case errors.Is(err, users.ErrFull):
 		return problem(Conflict, "too many users",
 			"below a million users, raise memoryLimit; for more, use tokens, certificates or httpLoginUrl")

@@ -29,9 +29,16 @@ const noteSpaces = "some user names begin or end with a space, which their devic
 // ErrInvalid is wrapped by every error that is caused by the contents of a file.
 var ErrInvalid = errors.New("the file is invalid")
 
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
-}
+// invalidError is ErrInvalid with a detail that says what is wrong.
+type invalidError string
+
+func invalid(format string, args ...any) error { return invalidError(fmt.Sprintf(format, args...)) }
+
+// Error implements error.
+func (e invalidError) Error() string { return ErrInvalid.Error() + ": " + string(e) }
+
+// Unwrap returns ErrInvalid.
+func (invalidError) Unwrap() error { return ErrInvalid }
 
 // User is one valid row. Exactly one of Password and Hash is set.
 type User struct {
@@ -120,7 +127,7 @@ func (r *Reader) check(next *row) error {
 		return next.problem
 	}
 	if err := next.Validate(); err != nil && !next.skip {
-		return errors.New(strings.TrimPrefix(err.Error(), users.ErrInvalid.Error()+": "))
+		return errors.New(users.Detail(err))
 	}
 	key := maphash.String(r.seed, next.Name)
 	if first, found := r.seen[key]; found {
@@ -136,9 +143,10 @@ func (r *Reader) Err() error {
 	if r.invalid > maxProblems {
 		problems = append(problems, fmt.Sprintf("%d rows are invalid in all", r.invalid))
 	}
+	detail, isInvalid := errors.AsType[invalidError](r.err)
 	switch {
-	case errors.Is(r.err, ErrInvalid):
-		problems = append(problems, strings.TrimPrefix(r.err.Error(), ErrInvalid.Error()+": "))
+	case isInvalid:
+		problems = append(problems, string(detail))
 	case r.err != nil && !errors.Is(r.err, io.EOF):
 		return r.err
 	case r.err != nil && len(r.seen)+r.invalid == r.skipped:
