@@ -246,11 +246,11 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{"bans delete user eve -y" + local, 1, "rocketmqtt bans list"},
 		{"bans add user eve --for 0s -y" + local, 2, "want a duration such as"},
 		{"retained list a/#/b" + local, 1, "not a topic filter"},
-		{"topics top -n 5000" + local, 1, "expected number <= 1000"},
+		{"topics top -n 5000" + local, 1, "-n must be between 1 and 1,000"},
 		{"topics show a" + local, 1, "rocketmqtt topics list"},
 		{"users set a --password-stdin=hunter2" + local, 2, "users set --help"},
 		{"trace start" + local, 2, "specify --client, --topic or both"},
-		{"log-level debug --for 2d" + local, 1, "expected number <= 86400"},
+		{"log-level debug --for 2d" + local, 1, "--for must be at most 1d"},
 		{"trace stop --client x" + local, 1, "rocketmqtt trace list"},
 		{"messages publish a" + local, 2, "either a payload or --file"},
 	} {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/duration"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 )
 
@@ -87,6 +88,15 @@ func (d Duration) seconds(flag string) (uint32, error) {
 		return 0, fmt.Errorf("%s: the duration is too long", flag)
 	}
 	return uint32(d.in(time.Second)), nil
+}
+
+// checkCount returns an error unless the value of -n is between least and the largest page that a
+// node returns. The node would refuse it too, but in the terms of the API's schema.
+func checkCount[N int | uint](n, least N) error {
+	if n < least || n > admin.MaxPageSize {
+		return fmt.Errorf("-n must be between %d and %s", least, termtext.Thousands(admin.MaxPageSize))
+	}
+	return nil
 }
 
 // confirmation is embedded in destructive commands.

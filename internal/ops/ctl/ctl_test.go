@@ -77,6 +77,7 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 		Events   ctl.Events   `cmd:""`
 		Delayed  ctl.Delayed  `cmd:""`
 		Bridges  ctl.Bridges  `cmd:""`
+		Top      ctl.Top      `cmd:""`
 		Trace    ctl.Trace    `cmd:""`
 		LogLevel ctl.LogLevel `cmd:""`
 	}

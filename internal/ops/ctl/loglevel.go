@@ -2,7 +2,7 @@ package ctl
 
 import (
 	"context"
-	"math"
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -16,14 +16,20 @@ type LogLevel struct {
 	Node  string   `placeholder:"NAME" help:"Name or ID of a node of the cluster, or all. Default: the node that answers."`
 }
 
+// maxLogLevelTime is the limit of api.LogLevelChange.
+const maxLogLevelTime = 24 * time.Hour
+
 // Execute implements Command.
 func (c *LogLevel) Execute(ctx context.Context, e *Env) error {
 	var now object[admin.LogLevel]
 	var err error
-	if c.Level == "reset" {
+	switch {
+	case c.Level == "reset":
 		err = e.API.Delete(ctx, "/log-level", params("node", c.Node), &now)
-	} else {
-		seconds := int(min(c.For.in(time.Second), math.MaxInt32)) // an int may have 32 bits
+	case time.Duration(c.For) > maxLogLevelTime:
+		return errors.New("--for must be at most 1d\nto keep the level for longer, set logLevel in the configuration")
+	default:
+		seconds := int(c.For.in(time.Second))
 		err = e.API.PostWithQuery(ctx, "/log-level", params("node", c.Node), api.LogLevelChange{Level: c.Level, Seconds: seconds}, &now)
 	}
 	switch {

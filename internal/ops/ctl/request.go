@@ -33,6 +33,10 @@ func (c *messagesRequest) Execute(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
+	const minWait = 10 * time.Millisecond // see api.CommandBody
+	if time.Duration(c.Wait) < minWait || time.Duration(c.Wait) > admin.MaxRequestTimeout {
+		return errors.New("--wait must be between 10ms and 5m")
+	}
 	body := api.CommandBody{
 		Topic: m.Topic, Payload: m.Payload, Encoding: m.Encoding,
 		ContentType: m.ContentType, ResponseTopic: m.ResponseTopic, Receipt: m.Receipt, UserProperties: m.UserProperties,

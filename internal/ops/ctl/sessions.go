@@ -40,11 +40,14 @@ func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
 
 type sessionsBacklog struct {
 	ID    string `arg:"" help:"Client ID."`
-	Limit uint   `short:"n" default:"20" help:"Number of messages to show, oldest first."`
+	Limit uint   `short:"n" default:"20" help:"Number of messages to show, oldest first, up to 1,000."`
 }
 
 // Execute implements Command.
 func (c *sessionsBacklog) Execute(ctx context.Context, e *Env) error {
+	if err := checkCount(c.Limit, 0); err != nil {
+		return err
+	}
 	var found object[admin.Backlog]
 	if err := e.API.Get(ctx, "/client/backlog", params("id", c.ID, "limit", fmt.Sprint(c.Limit)), &found); err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 type Top struct {
 	nodesFlag
 	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"Sort clients by lag, in, out or unacked."`
-	Count int    `short:"n" default:"20" help:"Number of clients to show."`
+	Count int    `short:"n" default:"20" help:"Number of clients to show, up to 1,000."`
 	Once  bool   `help:"Print once and exit. This is the default if the output is not a terminal."`
 }
 
@@ -43,6 +43,9 @@ type topStats struct {
 
 // Execute implements Command.
 func (t *Top) Execute(ctx context.Context, e *Env) error {
+	if err := checkCount(t.Count, 1); err != nil {
+		return err
+	}
 	const home = "\x1b[H\x1b[J" // moves the cursor to the top and clears the screen
 	live := !t.Once && e.Terminal
 	for {

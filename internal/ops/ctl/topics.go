@@ -98,6 +98,9 @@ type topicsTop struct {
 
 // Execute implements Command.
 func (c *topicsTop) Execute(ctx context.Context, e *Env) error {
+	if err := checkCount(c.Limit, 1); err != nil {
+		return err
+	}
 	var tree pageInfo // the list of the busiest topics does not say what it covers
 	if c.Node == "" && e.API.Get(ctx, "/topics", params("limit", "1"), &tree) == nil {
 		e.API.TakeNotes() // unlike the tree, the list is available for the other nodes

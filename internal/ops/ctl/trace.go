@@ -117,11 +117,14 @@ func (c *traceStop) Execute(ctx context.Context, e *Env) error {
 
 type traceShow struct {
 	traceNodes
-	Limit uint `short:"n" default:"1000" help:"Show only the last N messages."`
+	Limit uint `short:"n" default:"1000" help:"Show only the last N messages, up to 1,000."`
 }
 
 // Execute implements Command.
 func (c *traceShow) Execute(ctx context.Context, e *Env) error {
+	if err := checkCount(c.Limit, 1); err != nil {
+		return err
+	}
 	found, err := c.getTraces(ctx, e, c.Limit)
 	if err != nil {
 		return err
