@@ -17,12 +17,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-func withPassword(user, password string) mqtttest.Option {
-	return func(p *mqtt.Connect) {
-		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte(user), true, []byte(password)
-	}
-}
-
 // Any node's console shows the devices and the problems of the others, and does not count a bridge
 // as a device.
 func TestConsoleCoversTheCluster(t *testing.T) {
@@ -49,13 +43,13 @@ func TestConsoleCoversTheCluster(t *testing.T) {
 		for _, n := range c.nodes {
 			n.expectResponse("alice GET /", "The cluster needs attention", `state=connected">1<`, ">0 offline with", `"label":"Devices","values":\[[\d,]*1,1\]`,
 				`href="/bridges">19<`, `"label":"Lag","values":\[[\d,]*19,19\]`, `>Webhook alarms</a> is down, with a lag of 19`,
-				`href="/client\?id=meter-1"`, `href="/users/set\?username=meter">Set a new password`, "!bridge/")
+				`href="/client\?id=meter-1"`, `href="/users/set\?username=meter&keep=604800">Set a new password`, "!bridge/")
 			n.expectResponse("bob GET /clients?state=connected", "1 matching client", "!bridge")
 		}
 		a.expectResponse("bob GET /users", ">online<", ">refused<", "!not covered")
 		a.expectResponse("bob GET /users?state=refused", ">meter<", "!>pump<")
-		a.expectResponse("bob GET /client?user=pump", ">pump-7<", "mqtt-1", "Any other topic", "!next connection", "!meter")
-		a.expectResponse("bob GET /client?user=meter", "was refused", "!pump")
+		a.expectResponse("bob GET /client?user=pump", ">pump-7<", "mqtt-1", "Any other topic", "!next connection", "!meter-1")
+		a.expectResponse("bob GET /client?user=meter", "was refused", "!pump-7")
 
 		// A node that gives no answer is named.
 		c.lost.Store(regexp.MustCompile(`users\.presence`))
@@ -66,10 +60,7 @@ func TestConsoleCoversTheCluster(t *testing.T) {
 
 func TestConsoleImportsUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &operatedNode{
-			simulate(t, "login=users", "consoleAddress=127.0.0.1", "consolePort=9100", consoleUsersSetting(t)),
-			"127.0.0.1:9100",
-		}
+		n := startOperated(t)
 		upload := func(user, file string, patterns ...string) {
 			t.Helper()
 			body := "--x\r\nContent-Disposition: form-data; name=file; filename=a.csv\r\n\r\n" + file + "\r\n--x--\r\n"

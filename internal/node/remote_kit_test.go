@@ -116,6 +116,7 @@ func (n *operatedNode) run(line string) string {
 		Groups   ctl.Groups   `cmd:""`
 		Bridges  ctl.Bridges  `cmd:""`
 		Bans     ctl.Bans     `cmd:""`
+		Users    ctl.Users    `cmd:""`
 		Events   ctl.Events   `cmd:""`
 		Trace    ctl.Trace    `cmd:""`
 		Topics   ctl.Topics   `cmd:""`

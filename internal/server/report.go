@@ -35,7 +35,7 @@ func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
 	}
 	l.s.throttledLog.Warn("client refused", append([]any{"reason", reason, "address", peer}, fields...)...)
 	if refused := l.s.opts.Refused; refused != nil {
-		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields})
+		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields, Intended: e.Intended})
 	}
 }
 

@@ -110,7 +110,9 @@ func (l *listener) explainHello(err error, hello *clientHello) *mqtt.Error {
 			c := e.UnverifiedCertificates[0]
 			fields = []any{"subject", fmt.Sprintf("%.200s", auth.SubjectOf(c)), "issuer", fmt.Sprintf("%.200s", c.Issuer)}
 		}
-		return say(clientCertificateFailures[i].reason, clientCertificateFailures[i].hint, fields...)
+		refusal := say(clientCertificateFailures[i].reason, clientCertificateFailures[i].hint, fields...)
+		refusal.Intended = errors.Is(err, auth.ErrRevoked)
+		return refusal
 	}
 	switch i := slices.IndexFunc(rejections, matches); {
 	case says("does not look like a TLS handshake"):

@@ -27,6 +27,7 @@ func banFault(b *ban.Ban) *mqtt.Error {
 	key, _, _ := b.CutUser()
 	return &mqtt.Error{
 		Code: mqtt.Banned, Reason: "the client is banned", LogFields: []any{"ban", string(key.Kind) + " " + key.Value, "note", b.Reason},
+		Intended: b.By != ban.Automatic,
 	}
 }
 

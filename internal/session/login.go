@@ -1,6 +1,8 @@
 package session
 
 import (
+	"errors"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 
@@ -99,7 +101,7 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 		facts = append(facts, "err", who.Err)
 	}
 	facts = append(facts, "hint", auth.HintOf(who.Err, result.Hint()))
-	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts}
+	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: errors.Is(who.Err, auth.ErrUserDeleted)}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {

@@ -83,7 +83,12 @@ func TestRemedies(t *testing.T) {
 			br.open("/users")
 			br.waitForText("camera\tbanned")
 			br.checkLayouts("users")
-			br.followRemedy("camera-id", "Lift the ban…", "Lift ban")
+			br.open("/")
+			br.waitForText("The broker is healthy")
+			br.open("/client?user=camera")
+			br.click("Lift the ban…")
+			br.waitForText("without a note")
+			br.click("Lift ban")
 			br.waitForText("The ban was lifted.")
 
 			br.checkStalledSubscriber(mqtttest.Connect(t, br.mqtt, loginAs("camera", "right")))

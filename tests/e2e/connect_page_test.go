@@ -41,8 +41,9 @@ func TestExamplesOfTheConsole(t *testing.T) {
 		"consoleAddress=127.0.0.1", "consolePort=" + console, "consolePassword=only-for-this-test",
 	}})
 
+	base := "http://admin:only-for-this-test@127.0.0.1:" + console
 	get := func(path string) string {
-		resp, err := http.Get("http://admin:only-for-this-test@127.0.0.1:" + console + path)
+		resp, err := http.Get(base + path)
 		testutil.Must(t, err)
 		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)
@@ -61,6 +62,16 @@ func TestExamplesOfTheConsole(t *testing.T) {
 				cmd := exampleCommand(t, m[1], html.UnescapeString(m[2]))
 				cmd.Dir, cmd.Env, cmd.Stderr = work, append(cmd.Env, "MQTT_PASSWORD="+password), t.Output()
 				expectLine(t, cmd, "devices/"+user+"/hello hello")
+
+				// The session is then deleted, so that the next example cannot get its messages.
+				req, err := http.NewRequest(http.MethodDelete, base+"/api/v1/client?id="+url.QueryEscape(user+"-example"), nil)
+				testutil.Must(t, err)
+				if client := get("/api/v1/client?" + req.URL.RawQuery); !strings.Contains(client, `"session":`) {
+					t.Errorf("the example has no persistent session: %s", client)
+				}
+				resp, err := http.DefaultClient.Do(req)
+				testutil.Must(t, err)
+				testutil.Must(t, resp.Body.Close())
 			})
 		}
 	}

@@ -95,6 +95,9 @@ func (l *List) add(b Ban, duration time.Duration) (Ban, error) {
 	return b, err
 }
 
+// Automatic is the Ban.By of a ban that the broker has imposed itself.
+const Automatic = "automatic"
+
 // AddAutomatic is like Add, for a ban that the broker imposes itself. It never shortens an
 // operator's ban, and does not wait for the disk to sync.
 func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) error {
@@ -104,7 +107,7 @@ func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) erro
 	if b := l.Get(key); b != nil && l.isActive(b, now.UnixMilli()) {
 		return nil
 	}
-	b := &Ban{Key: key, Reason: reason, By: "automatic"}
+	b := &Ban{Key: key, Reason: reason, By: Automatic}
 	l.setExpiry(b, duration)
 	return l.change(b, maxAutomatic, replica.Unsynced)
 }

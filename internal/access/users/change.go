@@ -41,6 +41,8 @@ const (
 type Result struct {
 	Outcome  Outcome
 	Password string // only if it was generated
+	// WasDeleted means that the change has created a user again that an operator had deleted.
+	WasDeleted bool
 }
 
 // Validate checks a change without hashing. Its errors wrap ErrInvalid and contain no secret.
@@ -175,7 +177,7 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 		d.Result = Result{Outcome: Skipped}
 		return "", nil
 	default:
-		d.Outcome = Created
+		d.Outcome, d.WasDeleted = Created, d.began != ""
 	}
 	if d.Outcome == Replaced && d.KeepOld > 0 {
 		kept := l.keep(old.hash, d.KeepOld)

@@ -19,6 +19,6 @@ func (a *Admin) Backup(ctx context.Context, w io.Writer) error {
 	if a.opts.Backup != nil {
 		err = a.opts.Backup(w)
 	}
-	a.audit(ctx, "backup", "data directory", err)
+	a.audit(ctx, "backup", about("data directory"), err)
 	return err
 }

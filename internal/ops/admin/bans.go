@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
 // Ban is a ban that is in effect.
@@ -21,6 +22,7 @@ type Ban struct {
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent if the ban is permanent."`
 	Purge   bool       `json:"purge,omitempty" doc:"True if the ban also removes wills, delayed messages and retained messages."`
 	Purged  *Purged    `json:"purged,omitempty" doc:"What the purge has removed. Only in the response to adding a ban with purge."`
+	Notes   []string   `json:"notes,omitempty" doc:"Warnings, such as that the ban ends when the broker stops. Only in the response to adding a ban."`
 }
 
 // NewBan is a request to add a ban.
@@ -43,6 +45,8 @@ func (b *NewBan) action() string {
 type BanPage struct {
 	Bans []Ban  `json:"bans" doc:"The bans, ordered by kind and value."`
 	Next string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+
+	Notes []string `json:"notes,omitempty" doc:"Remarks, such as that the bans end when the broker stops."`
 }
 
 func (a *Admin) banOf(b *ban.Ban) Ban {
@@ -69,7 +73,7 @@ func describeScope(user string) string {
 func (a *Admin) Bans(after string, limit int) BanPage {
 	kind, value, _ := strings.Cut(after, ":")
 	bans, more := a.opts.Bans.Page(ban.Key{Kind: ban.Kind(kind), Value: value}, limit)
-	page := BanPage{Bans: make([]Ban, len(bans))}
+	page := BanPage{Bans: make([]Ban, len(bans)), Notes: a.volatilityNotes("bans")}
 	for i, b := range bans {
 		page.Bans[i] = a.banOf(b)
 		if more {
@@ -87,12 +91,35 @@ func (a *Admin) FindBan(client, user string, address netip.Addr) *Ban {
 	return nil
 }
 
+// BanOf returns the ban with exactly this kind and value, or nil. It may have just expired.
+func (a *Admin) BanOf(kind, value string) *Ban {
+	key, _ := ban.NewKey(ban.Kind(kind), value) // no ban has an invalid key
+	if b := a.opts.Bans.Get(key); b != nil && !b.Lifted {
+		return new(a.banOf(b))
+	}
+	return nil
+}
+
+// IsAutomatic reports whether the broker has imposed the ban itself.
+func (b *Ban) IsAutomatic() bool { return b.By == ban.Automatic }
+
 // Ban adds a ban, or replaces the one with the same kind and value. With Purge, it returns once the
 // messages have been removed.
 func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 	added, err := a.addBan(ctx, b)
-	a.audit(ctx, b.action(), b.Value, err)
+	a.audit(ctx, b.action(), aboutBan(b.Kind, b.Value), err)
 	return added, err
+}
+
+func aboutBan(kind, value string) auditSubject {
+	subject := about(value)
+	switch ban.Kind(kind) {
+	case ban.Client:
+		subject.target = newTarget(health.ClientSubject, value)
+	case ban.User:
+		subject.target = newTarget(health.UserSubject, value)
+	}
+	return subject
 }
 
 func (a *Admin) addBan(ctx context.Context, b NewBan) (Ban, error) {
@@ -109,6 +136,7 @@ func (a *Admin) addBan(ctx context.Context, b NewBan) (Ban, error) {
 		return Ban{}, banError(err)
 	}
 	out := a.banOf(&added)
+	out.Notes = a.volatilityNotes("bans")
 	if err := a.shareBans(ctx); err != nil || !b.Purge {
 		return out, err
 	}
@@ -126,7 +154,7 @@ func (a *Admin) addBan(ctx context.Context, b NewBan) (Ban, error) {
 // LiftBan ends a ban.
 func (a *Admin) LiftBan(ctx context.Context, kind, value string) error {
 	err := a.liftBan(ctx, kind, value)
-	a.audit(ctx, "lift ban of "+kind, value, err)
+	a.audit(ctx, "lift ban of "+kind, aboutBan(kind, value), err)
 	return err
 }
 

@@ -58,7 +58,7 @@ func (a *Admin) discardLocally(ctx context.Context, name, filter string) (Bridge
 }
 
 func (a *Admin) auditDiscard(ctx context.Context, name, filter string, done BridgeDiscard, err error) {
-	a.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, name, filter), err)
+	a.audit(ctx, "discard bridge messages", about(fmt.Sprintf("%d of %q with filter %q", done.Discarded, name, filter)), err)
 }
 
 func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {

@@ -30,7 +30,7 @@ var (
 		name: "client.disconnect", right: operator.Manage,
 		run: func(a *Admin, ctx context.Context, in clientRequest) (struct{}, error) {
 			err := a.disconnect(in.Client)
-			a.audit(ctx, actionDisconnect, in.Client, err)
+			a.audit(ctx, actionDisconnect, aboutClient(in.Client), err)
 			return struct{}{}, err
 		},
 	}
@@ -38,7 +38,7 @@ var (
 		name: "client.delete", right: operator.Manage,
 		run: func(a *Admin, ctx context.Context, in clientRequest) (struct{}, error) {
 			err := a.awaitEndSession(ctx, in.Client)
-			a.audit(ctx, actionEndSession, in.Client, err)
+			a.audit(ctx, actionEndSession, aboutClient(in.Client), err)
 			return struct{}{}, err
 		},
 	}
@@ -117,7 +117,7 @@ func (c *Cluster) Client(ctx context.Context, id string) (one *Client, err error
 // Disconnect closes a client's connection to any node, and returns that node.
 func (c *Cluster) Disconnect(ctx context.Context, id string) (NodeRef, error) {
 	node, err := c.actOnClient(ctx, id, opDisconnect, func() error { return c.local.disconnect(id) })
-	c.local.audit(ctx, actionDisconnect, id, err)
+	c.local.audit(ctx, actionDisconnect, aboutClient(id), err)
 	return node, err
 }
 
@@ -125,7 +125,7 @@ func (c *Cluster) Disconnect(ctx context.Context, id string) (NodeRef, error) {
 // did so.
 func (c *Cluster) EndSession(ctx context.Context, id string) (NodeRef, error) {
 	node, err := c.actOnClient(ctx, id, opEndSession, func() error { return c.local.awaitEndSession(ctx, id) })
-	c.local.audit(ctx, actionEndSession, id, err)
+	c.local.audit(ctx, actionEndSession, aboutClient(id), err)
 	return node, err
 }
 

@@ -54,7 +54,7 @@ var opDrain = remote[drainRequest, DrainResult]{
 		if c.stopping.Load() {
 			err = errStopping()
 		}
-		a.audit(ctx, actionDrain, r.describe(a.opts.Node), err)
+		a.audit(ctx, actionDrain, about(r.describe(a.opts.Node)), err)
 		return result, err
 	},
 }
@@ -63,7 +63,7 @@ var opCancelDrain = remote[struct{}, DrainResult]{
 	name: "drain.cancel", right: operator.Manage,
 	run: func(a *Admin, ctx context.Context, _ struct{}) (DrainResult, error) {
 		c := &a.cluster
-		a.audit(ctx, actionCancelDrain, a.opts.Node, nil)
+		a.audit(ctx, actionCancelDrain, about(a.opts.Node), nil)
 		return DrainResult{NodeRef: c.self().NodeRef, Devices: a.opts.Sessions.CountDevices(), Canceled: c.endDrain()}, nil
 	},
 }
@@ -107,13 +107,13 @@ var opStanding = remote[struct{}, standing]{
 func (c *Cluster) Drain(ctx context.Context, selector string, keep *int, over time.Duration) (DrainResult, error) {
 	target, r, err := c.planDrain(ctx, selector, keep, over)
 	if err != nil {
-		c.local.audit(ctx, actionDrain, selector, err)
+		c.local.audit(ctx, actionDrain, about(selector), err)
 		return DrainResult{}, err
 	}
 
 	result, err := opDrain.askOne(ctx, c, target, r)
 	if !target.self {
-		c.local.audit(ctx, actionDrain, r.describe(selector), err)
+		c.local.audit(ctx, actionDrain, about(r.describe(selector)), err)
 	}
 	return result, err
 }
@@ -126,7 +126,7 @@ func (c *Cluster) CancelDrain(ctx context.Context, selector string) (result Drai
 		err = cmp.Or(explainTooOld(err), err)
 	}
 	if !target.self {
-		c.local.audit(ctx, actionCancelDrain, selector, err)
+		c.local.audit(ctx, actionCancelDrain, about(selector), err)
 	}
 	return result, err
 }

@@ -101,8 +101,9 @@ func (c *Cluster) Events(ctx context.Context, q ClusterEventQuery) (EventPage, e
 	}
 
 	p := EventPage{Events: takeEvents(batches, q.Limit, r.Forward), Coverage: coverage}
-	// A node that does not know this filter has sent the events of all users.
-	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool { return !q.matchesUser(&e) })
+	if q.OnlyActions { // version 0.6 does not know this filter, and has sent other events
+		p.Events = slices.DeleteFunc(p.Events, func(e Event) bool { return !e.ByOperator })
+	}
 	if r.Forward {
 		p.continueForward(&q.EventQuery, cursor, batches)
 		return p, nil
@@ -143,6 +144,7 @@ func takeEvents(batches []answer[eventBatch], limit int, forward bool) []Event {
 			break
 		}
 		e := from.value.Events[0]
+		e.adoptCode()
 		if from.node.ID != "" {
 			e.NodeID, e.NodeName = from.node.ID, from.node.Name
 		}

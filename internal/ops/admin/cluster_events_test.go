@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,7 @@ func TestEventsAreMergedByTime(t *testing.T) {
 	batches := []answer[eventBatch]{
 		{value: eventBatch{Events: []Event{at(8), at(2)}}}, {value: eventBatch{Events: []Event{at(9), at(7)}, Next: 6}},
 	}
-	if got := takeEvents(batches, 10, false); !slices.Equal(got, []Event{at(9), at(8), at(7)}) {
+	if got := takeEvents(batches, 10, false); !reflect.DeepEqual(got, []Event{at(9), at(8), at(7)}) {
 		t.Errorf("got %+v", got)
 	}
 }

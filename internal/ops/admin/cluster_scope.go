@@ -65,10 +65,10 @@ func (op remote[In, Out]) askSelected(ctx context.Context, c *Cluster, selector 
 
 // auditMissing takes the result of remote.gather for an action, and records the nodes that did not
 // confirm it. The nodes that ran it have written their own records.
-func (c *Cluster) auditMissing(ctx context.Context, action, about string, coverage *NodeCoverage, err error) {
+func (c *Cluster) auditMissing(ctx context.Context, action, text string, coverage *NodeCoverage, err error) {
 	if _, silent := errors.AsType[*noAnswerError](err); silent {
-		c.local.audit(ctx, action, about, err)
+		c.local.audit(ctx, action, about(text), err)
 	} else if coverage != nil && len(coverage.Missing) > 0 {
-		c.local.audit(ctx, action, about, errors.New(coverage.Note))
+		c.local.audit(ctx, action, about(text), errors.New(coverage.Note))
 	}
 }

@@ -175,7 +175,7 @@ func (a *Admin) CancelDelayed(ctx context.Context, id string) (done DelayedCance
 	if err == nil && done.Canceled == 0 {
 		err = errNoDelayed(id)
 	}
-	a.audit(ctx, "cancel delayed message", id, err)
+	a.audit(ctx, "cancel delayed message", about(id), err)
 	return done, err
 }
 
@@ -184,7 +184,7 @@ func (a *Admin) CancelDelayed(ctx context.Context, id string) (done DelayedCance
 // the count may be canceled too.
 func (a *Admin) CancelAllDelayed(ctx context.Context, s DelayedSelector, expect int) (done DelayedCancellation, err error) {
 	done, err = a.cancelAllDelayed(ctx, s, expect)
-	a.audit(ctx, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, s.Filter, s.Client), err)
+	a.audit(ctx, "cancel delayed messages", about(fmt.Sprintf("%d with filter %q and client %q", done.Canceled, s.Filter, s.Client)), err)
 	return done, err
 }
 

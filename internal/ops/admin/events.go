@@ -1,51 +1,14 @@
 package admin
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
-
-// Event records something that happened to a client, or an operator's action.
-type Event struct {
-	ID      int64     `json:"id" doc:"Increases by one with each event on its node."`
-	Time    time.Time `json:"time" doc:"When the event occurred."`
-	What    string    `json:"what" doc:"The kind of event: disconnected, another node died, another node stopped, another node returned, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
-	Client  string    `json:"client,omitempty" doc:"The client ID, cut at 256 bytes."`
-	User    string    `json:"user,omitempty" doc:"The client's user, or the operator who acted."`
-	Address string    `json:"address,omitempty" doc:"The address of the client or the operator."`
-	By      string    `json:"by,omitempty" enum:"client,server,network" doc:"Who closed the connection."`
-	Code    string    `json:"code,omitempty" doc:"The MQTT 5 reason code."`
-	Reason  string    `json:"reason,omitempty" doc:"Why it happened, or the result of an operator's action."`
-	About   string    `json:"about,omitempty" doc:"Further details, such as the topic."`
-	Hint    string    `json:"hint,omitempty" doc:"A suggested remedy."`
-	Count   int       `json:"count" doc:"The number of occurrences. Identical refusals within 10 s are always one event. Other repeats are merged if fold is set or the node runs out of room for events, and the remaining fields then describe the newest one."`
-
-	ByOperator bool `json:"byOperator,omitempty" doc:"The event is an operator's action."`
-
-	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`
-	Last  *time.Time `json:"last,omitempty" doc:"The time of the last occurrence, if there are several."`
-
-	NodeID   string `json:"nodeId,omitempty" doc:"The ID of the node that recorded the event. Absent on a standalone broker."`
-	NodeName string `json:"nodeName,omitempty" doc:"The name of that node."`
-
-	peer    netip.AddrPort  // formatted into Address on demand
-	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
-	hasCode bool
-	churn   bool      // the client changes its ID; see churn
-	first   time.Time // the time of the first occurrence
-	last    time.Time // the time of the last occurrence
-	details details
-	// The remaining fields are for refusals only.
-	key      repetition
-	variants int // the number of later events that differ from this one only in their subject
-}
 
 const (
 	maxDisconnects = 5000
@@ -54,7 +17,7 @@ const (
 	maxVariants    = 20 // see events.countRepeat
 	repeatWindow   = 10 * time.Second
 	maxText        = 256  // maximum bytes per stored string, because clients control some of them
-	maxAbout       = 1024 // for an action, whose subject can be a result of SummarizeUsers
+	maxOwnText     = 1024 // for a hint and for the subject of an action, which clients do not control
 )
 
 // events holds the most recent events in memory. Each kind has its own ring, so that a flood of
@@ -96,8 +59,8 @@ func (h *History) LimitEvents(n int) {
 	for _, r := range []*eventRing{&h.events.disconnects, &h.events.refusals, &h.events.actions} {
 		r.capacity = min(r.capacity, n)
 	}
-	for i := range h.refusals.byKind {
-		h.refusals.byKind[i].limit = min(maxRefusedClients, 2*n)
+	for i := range h.refused.byKind {
+		h.refused.byKind[i].limit = min(maxRefusedClients, 2*n)
 	}
 }
 
@@ -168,10 +131,9 @@ func (ev *events) putEventLocked(r *eventRing, e *Event) {
 }
 
 // endedBy maps the party that ended a connection to the value of Event.By.
-var endedBy = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}
+var endedBy = [...]string{session.Network: ByNetwork, session.ByClient: ByClient, session.ByServer: ByServer}
 
-// connection records a disconnect. Thousands of connections may end at once, so it defers
-// formatting until the event is read. isChurn is the result of churn.observe.
+// connection records a disconnect. isChurn is the result of churn.observe.
 func (ev *events) connection(e *session.Event, isChurn bool) {
 	if e.Kind != session.Disconnected {
 		return
@@ -190,7 +152,7 @@ func (ev *events) connection(e *session.Event, isChurn bool) {
 		cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
 	to.churn = isChurn
 	if e.Ending.By != session.Network {
-		to.code, to.hasCode = e.Ending.Code, true
+		to.ReasonCode, to.hasCode = e.Ending.Code, true
 	}
 }
 
@@ -223,8 +185,8 @@ func (ev *events) report(r *session.Report, d *details) {
 	if r.What != session.ReportDisconnected && ev.countRepeat(&key, d.subject()) {
 		return
 	}
-	e := eventOf(r)
-	e.details = d.clone()
+
+	e := eventOf(r, d)
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	if r.What == session.ReportDisconnected {
@@ -238,8 +200,6 @@ func (ev *events) report(r *session.Report, d *details) {
 	ev.putEventLocked(&ev.refusals, &e)
 	ev.repeated[key] = ev.last
 }
-
-const disconnected = "disconnected"
 
 // countRepeat increments the count of a recent identical refusal, and reports whether there was
 // one. If not, it sets key.subject for the new event.
@@ -279,30 +239,6 @@ func (ev *events) findRepeatLocked(key *repetition, now time.Time) *Event {
 	return nil
 }
 
-func eventOf(r *session.Report) Event {
-	e := Event{
-		What: r.What, Client: cloneTruncated(r.Client), User: cloneTruncated(r.Principal), peer: r.Peer.Addr,
-		Reason: cloneTruncated(r.Error.Reason),
-	}
-	if r.Error.Code != 0 {
-		e.Code = r.Error.Code.String()
-	}
-	var about []string
-	for i := 0; i+1 < len(r.Error.LogFields); i += 2 {
-		text := cloneTruncated(fmt.Sprint(r.Error.LogFields[i+1]))
-		switch r.Error.LogFields[i] {
-		case "hint":
-			e.Hint = text
-		case "user":
-			e.User = text
-		default:
-			about = append(about, fmt.Sprintf("%v=%s", r.Error.LogFields[i], text))
-		}
-	}
-	e.About = strings.Join(about, " ")
-	return e
-}
-
 // find returns the event with the given ID, or nil. IDs increase, so it uses a binary search.
 func (r *eventRing) find(id int64) *Event {
 	low, high := 0, r.length
@@ -334,36 +270,17 @@ func truncateOwned(s string) string {
 }
 
 // truncate returns at most the first maxText bytes of s, without splitting a character.
-func truncate(s string) string {
-	if len(s) <= maxText {
-		return s
-	}
-	end := maxText
-	for end > maxText-utf8.UTFMax && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end]
-}
+func truncate(s string) string { return textutil.Truncate(s, maxText) }
 
-// RecordAction records an operator's action, or a change of another node.
+// RecordAction records an operator's action, or a change of another node. It keeps e.Target.
 func (h *History) RecordAction(e Event) {
+	e.Client, e.User, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.Reason)
+	e.About = strings.ToValidUTF8(strings.Clone(textutil.Truncate(e.About, maxOwnText)), "")
+
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
-	e.Client, e.User, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.Reason)
-	e.About = strings.ToValidUTF8(strings.Clone(e.About[:min(len(e.About), maxAbout)]), "")
 	h.events.putEventLocked(&h.events.actions, &e)
-}
-
-// format fills in the text fields that events.connection and events.report left to be formatted
-// later.
-func (e *Event) format() {
-	if e.Address == "" && e.peer.IsValid() {
-		e.Address = e.peer.String()
-	}
-	if e.Code == "" && e.hasCode {
-		e.Code = e.code.String()
-	}
-	if e.Hint == "" && e.churn {
-		e.Hint = churnHint
+	if e.Target != nil && len(e.Target.hashes) > 0 {
+		h.events.trimTargetsLocked()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -13,8 +14,8 @@ import (
 // but may still be substrings of a large buffer.
 type details struct {
 	topic, filter string
-	rule          string // the rule that denied the operation
-	hint          string
+	rule          string      // the rule that denied the operation
+	hint          string      // never a part of a large buffer
 	user          string      // the name with which a client has failed to log in
 	firstLevel    string      // a first-level topic that cannot get a RocketMQ topic
 	holder        fair.Holder // of the resource that is full
@@ -22,8 +23,8 @@ type details struct {
 
 func detailsOf(e *mqtt.Error) (d details) {
 	for i := 0; i+1 < len(e.LogFields); i += 2 {
-		value, _ := e.LogFields[i+1].(string)
-		value = truncate(value)
+		whole, _ := e.LogFields[i+1].(string)
+		value := truncate(whole)
 		switch e.LogFields[i] {
 		case "topic":
 			d.topic = value
@@ -32,7 +33,7 @@ func detailsOf(e *mqtt.Error) (d details) {
 		case "rule":
 			d.rule = value
 		case "hint":
-			d.hint = value
+			d.hint = textutil.Truncate(whole, maxOwnText)
 		case "user":
 			d.user = value
 		case "holder":
@@ -78,6 +79,5 @@ func (ev *events) newest(match func(*Event) bool) (found *Event) {
 	if found == nil {
 		return nil
 	}
-	found.format()
-	return new(*found)
+	return new(found.formatted())
 }

@@ -15,8 +15,8 @@ type foldKey struct {
 }
 
 func (e *Event) foldKey() foldKey {
-	k := foldKey{what: e.What, client: e.Client, user: e.User, by: e.By, reason: e.Reason, code: e.code}
-	if e.By == "client" {
+	k := foldKey{what: e.What, client: e.Client, user: e.User, by: e.By, reason: e.Reason, code: e.ReasonCode}
+	if e.By == ByClient {
 		k.reason = ""
 	}
 	if e.Client == "" || e.churn {

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
 // EventPage is one page of events, newest first.
@@ -29,6 +31,8 @@ type EventQuery struct {
 
 	// User selects the events of an MQTT user, and the operators' actions on it.
 	User string `json:"user,omitempty"`
+	// OnlyActions selects the operators' actions on Client or on User, and no other events.
+	OnlyActions bool `json:"onlyActions,omitempty"`
 }
 
 // list returns a page of this node's disconnects, refusals and operator actions, newest first.
@@ -73,7 +77,7 @@ func (ev *events) listLocked(q EventQuery) EventPage {
 			rows[e.foldKey()] = row
 		}
 	}
-	formatEvents(p.Events)
+	q.formatAll(p.Events)
 	return p
 }
 
@@ -98,33 +102,51 @@ func (ev *events) listAfterLocked(q EventQuery, id int64) (found []Event, next i
 		}
 		found = append(found, *e)
 	}
-	formatEvents(found)
+	q.formatAll(found)
 	return found, next
 }
 
-func formatEvents(all []Event) {
+// formatAll turns copies of stored events into the events of a page.
+func (q *EventQuery) formatAll(all []Event) {
 	for i := range all {
-		e := &all[i]
-		e.format()
+		e := all[i].formatted()
 		if e.Count > 1 {
 			e.First, e.Last = new(e.first), new(e.last)
 		}
+		// In a large batch, the name that was asked for may not be among the listed ones.
+		if name := q.nameIn(e.Target); name != "" {
+			e.Target = e.Target.ledBy(name)
+		}
+		all[i] = e
 	}
 }
 
 func (q *EventQuery) matches(e *Event) bool {
-	if q.Address != "" {
-		e.format()
-	}
-	return (q.Client == "" || e.Client == q.Client) && strings.HasPrefix(e.Address, q.Address) && strings.Contains(e.What, q.What) &&
-		q.matchesUser(e)
+	hasAddress := q.Address == "" || strings.HasPrefix(e.address(), q.Address)
+	return hasAddress && strings.Contains(e.What, q.What) && q.matchesNames(e)
 }
 
-func (q *EventQuery) matchesUser(e *Event) bool {
-	if e.ByOperator {
-		return allowsValue(q.User, e.About)
+func (q *EventQuery) matchesNames(e *Event) bool {
+	switch {
+	case q.OnlyActions:
+		return q.nameIn(e.Target) != ""
+	case !allowsValue(q.Client, e.Client):
+		return false
+	case e.ByOperator: // e.User is the operator
+		return q.User == "" || e.Target.includes(health.UserSubject, q.User)
 	}
 	return allowsValue(q.User, e.User)
+}
+
+// nameIn returns the query's user or client ID if an action's target includes it, or else "".
+func (q *EventQuery) nameIn(t *Target) string {
+	switch {
+	case t.includes(health.UserSubject, q.User):
+		return q.User
+	case t.includes(health.ClientSubject, q.Client):
+		return q.Client
+	}
+	return ""
 }
 
 // newestFirstLocked yields the events of all rings, each with its ring.

@@ -24,7 +24,7 @@ func (e *explainer) checkClient() bool {
 		return e.explainWithoutStore("failed to look up the client: " + err.Error())
 	}
 	// A client that keeps trying to connect here is unlikely to be connected to another node.
-	if one.State == Elsewhere && (e.a.opts.Ready() != nil || e.a.opts.History.refusals.isLasting(refusedConnect, e.id, e.now)) {
+	if one.State == Elsewhere && (e.a.opts.Ready() != nil || e.a.opts.History.refused.isLasting(refusedConnect, e.id, e.now)) {
 		return e.explainWithoutStore(
 			"the client was last known to be on " + one.Node().describe() + ", but the view of " + e.here() + " may be out of date")
 	}
@@ -75,7 +75,7 @@ func formatExpiry(seconds uint32) string {
 
 // lastEnd returns the last disconnect or refusal of the client, or of any client of the user in
 // question. It returns nil if none is recorded.
-func (e *explainer) lastEnd() *sighting {
+func (e *explainer) lastEnd() *nodeEvent {
 	isEnd := func(ev *Event) bool { return ev.What == disconnected || ev.What == session.ReportRefused }
 	if user := truncate(e.question.User); user != "" {
 		return e.newest(func(ev *Event) bool { return ev.User == user && isEnd(ev) })
@@ -83,7 +83,7 @@ func (e *explainer) lastEnd() *sighting {
 	return e.newestOfClient(isEnd)
 }
 
-func (e *explainer) newestOfClient(match func(*Event) bool) *sighting {
+func (e *explainer) newestOfClient(match func(*Event) bool) *nodeEvent {
 	id := truncate(e.id)
 	return e.newest(func(ev *Event) bool { return ev.Client == id && match(ev) })
 }
@@ -129,7 +129,7 @@ func (e *explainer) explainAbsence() bool {
 
 // unnamedRefusals returns a suffix for a client that is not connected, or "".
 func (e *explainer) unnamedRefusals() string {
-	own := evidence{Node: e.self, Unnamed: e.a.opts.History.refusals.latestUnnamed(e.now)}
+	own := evidence{Node: e.self, Unnamed: e.a.opts.History.refused.latestUnnamed(e.now)}
 	for _, one := range append([]evidence{own}, e.question.Others...) {
 		if one.Unnamed != "" {
 			return ". It may be among the connections that are refused" + onNode(one.Node) + " before their ID is known: " + one.Unnamed
@@ -198,14 +198,14 @@ func (e *explainer) explainDeniedRead(filter string) bool {
 
 // refusedSubscription returns the client's most recent refused subscription that matches the topic,
 // or nil. If no topic was given, any filter matches.
-func (e *explainer) refusedSubscription() *sighting {
+func (e *explainer) refusedSubscription() *nodeEvent {
 	return e.newestOfClient(func(ev *Event) bool {
 		return ev.What == session.ReportSubscriptionRefused && e.isRecent(ev) &&
 			(e.topic == "" || (&Filter{Filter: ev.details.filter}).matches(e.topic, e.id))
 	})
 }
 
-func (e *explainer) stopAtSubscription(refused *sighting) bool {
+func (e *explainer) stopAtSubscription(refused *nodeEvent) bool {
 	why, remedy := describeRefusal(refused, fmt.Sprintf("read %q", refused.details.filter))
 	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.when(refused), why), remedy)
 }
@@ -226,7 +226,7 @@ func (e *explainer) checkRefusals() bool {
 	}); ev != nil {
 		why, remedy := describeRefusal(ev, "publish to that topic")
 		text := fmt.Sprintf("its publish to %q was refused %s: %s", ev.details.topic, e.when(ev), why)
-		if e.a.opts.History.refusals.isLasting(refusedPublish, e.id, e.now) {
+		if e.a.opts.History.refused.isLasting(refusedPublish, e.id, e.now) {
 			return e.stop("the client keeps being refused: "+text, remedy)
 		}
 		e.step("client", "%s", text)
@@ -245,7 +245,7 @@ func (f *Filter) matches(name, id string) bool {
 
 // unsentMessage returns the newest report that a message on the topic was not sent to the client,
 // or nil.
-func (e *explainer) unsentMessage() *sighting {
+func (e *explainer) unsentMessage() *nodeEvent {
 	return e.newestOfClient(func(ev *Event) bool {
 		return ev.What == session.ReportNotSent && e.isRecent(ev) && ev.details.topic == truncate(e.topic)
 	})

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // maxEvidenceGroups limits the groups in one node's evidence. The members of further groups are
@@ -20,7 +22,7 @@ type evidence struct {
 	Events  []evidenceEvent `json:"events,omitempty"`
 	Endings []ending        `json:"endings,omitempty"`
 	Drops   []recentDrop    `json:"drops,omitempty"`
-	Unnamed string          `json:"unnamed,omitempty"` // see refusals.latestUnnamed
+	Unnamed string          `json:"unnamed,omitempty"` // see refusalTracker.latestUnnamed
 
 	Subscribers int                     `json:"subscribers,omitempty"`
 	Groups      map[string]groupMembers `json:"groups,omitempty"` // the topic's groups, by name
@@ -49,10 +51,12 @@ type evidenceEvent struct {
 	Filter     string    `json:"filter,omitempty"`
 	Rule       string    `json:"rule,omitempty"`
 	FirstLevel string    `json:"firstLevel,omitempty"`
+
+	ReasonCode mqtt.ReasonCode `json:"reasonCode,omitempty"` // version 0.6 sends and reads only Code
 }
 
-// sighting is an event, with the node that has recorded it.
-type sighting struct {
+// nodeEvent is an event, with the node that has recorded it.
+type nodeEvent struct {
 	Event
 	node NodeRef // zero on a standalone broker
 }
@@ -64,20 +68,20 @@ func (e *explainer) collectEvidence() (own evidence) {
 	}
 	e.out = &own.Findings // without the steps of checkTopic, which are the same on every node
 
-	var events []*sighting
+	var events []*nodeEvent
 	if e.topic != "" {
 		events = append(events, e.refusedPublish())
 	}
 	switch {
 	case e.question.User != "":
 		events = append(events, e.lastEnd())
-		own.Unnamed = e.a.opts.History.refusals.latestUnnamed(e.now)
+		own.Unnamed = e.a.opts.History.refused.latestUnnamed(e.now)
 	case e.id == "":
 		own.Subscribers = e.a.localReceivers(e.topic).Count
 		_ = e.checkStore() && e.checkReads() && e.checkWaits() && e.checkConsumers()
 	default:
 		events = append(events, e.lastEnd(), e.refusedSubscription(), e.unsentMessage())
-		own.Connected, own.Unnamed = e.a.opts.Sessions.Client(e.id) != nil, e.a.opts.History.refusals.latestUnnamed(e.now)
+		own.Connected, own.Unnamed = e.a.opts.Sessions.Client(e.id) != nil, e.a.opts.History.refused.latestUnnamed(e.now)
 		own.Endings, own.Drops, own.Groups = e.recentEndings(), e.recentDrops(e.id), e.connectedMembers()
 		own.Endings = own.Endings[:min(len(own.Endings), flappingConnects)]
 		e.checkConsumerSession()
@@ -88,6 +92,7 @@ func (e *explainer) collectEvidence() (own evidence) {
 			own.Events = append(own.Events, evidenceEvent{
 				Last: ev.last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
 				Topic: ev.details.topic, Filter: ev.details.filter, Rule: ev.details.rule, FirstLevel: ev.details.firstLevel,
+				ReasonCode: ev.ReasonCode,
 			})
 		}
 	}
@@ -95,10 +100,12 @@ func (e *explainer) collectEvidence() (own evidence) {
 }
 
 func (ev *evidenceEvent) event() Event {
-	return Event{
+	e := Event{
 		last: ev.Last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
-		details: details{topic: ev.Topic, filter: ev.Filter, rule: ev.Rule, firstLevel: ev.FirstLevel},
+		details: details{topic: ev.Topic, filter: ev.Filter, rule: ev.Rule, firstLevel: ev.FirstLevel}, ReasonCode: ev.ReasonCode,
 	}
+	e.adoptCode()
+	return e
 }
 
 // connectedMembers returns this node's members of the groups that receive the topic.
@@ -115,14 +122,14 @@ func (e *explainer) connectedMembers() map[string]groupMembers {
 
 // newest returns the last matching disconnect or refusal on any node, or nil. To be found on
 // another node, an event must be among the ones that collectEvidence selects.
-func (e *explainer) newest(match func(*Event) bool) (found *sighting) {
+func (e *explainer) newest(match func(*Event) bool) (found *nodeEvent) {
 	if ev := e.a.opts.History.events.newest(match); ev != nil {
-		found = &sighting{*ev, e.self}
+		found = &nodeEvent{*ev, e.self}
 	}
 	for _, other := range e.question.Others {
 		for i := range other.Events {
 			if ev := other.Events[i].event(); match(&ev) && (found == nil || ev.last.After(found.last)) {
-				found = &sighting{ev, other.Node}
+				found = &nodeEvent{ev, other.Node}
 			}
 		}
 	}
@@ -130,7 +137,7 @@ func (e *explainer) newest(match func(*Event) bool) (found *sighting) {
 }
 
 // when says how long ago an event occurred and, in a cluster, on which node.
-func (e *explainer) when(ev *sighting) string { return e.ago(ev.last) + onNode(ev.node) }
+func (e *explainer) when(ev *nodeEvent) string { return e.ago(ev.last) + onNode(ev.node) }
 
 // onNode returns a suffix that names a node, or "" on a standalone broker.
 func onNode(node NodeRef) string {

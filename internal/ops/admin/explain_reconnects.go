@@ -21,7 +21,7 @@ type ending struct {
 // recentEndings returns the client's endings on all nodes within takeoverWindow, newest first.
 func (e *explainer) recentEndings() (all []ending) {
 	for _, ev := range e.a.opts.History.events.list(EventQuery{Client: e.id, Limit: lookBackEvents}).Events {
-		takenOver := ev.Code == mqtt.SessionTakenOver.String()
+		takenOver := ev.ReasonCode == mqtt.SessionTakenOver
 		if (takenOver || ev.What == disconnected) && e.now.Sub(ev.Time) < takeoverWindow {
 			all = append(all, ending{ev.Time, ev.Address, takenOver, e.self})
 		}

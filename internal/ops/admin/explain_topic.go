@@ -50,7 +50,7 @@ func (e *explainer) checkPublishes() bool {
 }
 
 // refusedPublish returns the most recent refusal of a publish to the topic, or nil.
-func (e *explainer) refusedPublish() *sighting {
+func (e *explainer) refusedPublish() *nodeEvent {
 	return e.newest(func(ev *Event) bool {
 		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || (ev.details.topic != "" && ev.What == disconnected)) &&
 			(ev.details.topic == truncate(e.topic) || lacksRocketMQTopic(ev, e.topic))
@@ -184,7 +184,7 @@ func describeSimilar(name string, similar []string) string {
 
 // describeRefusal returns the reason for a refusal, with the rule that decided at the time, and the
 // remedy. action is what the client tried to do.
-func describeRefusal(ev *sighting, action string) (why, remedy string) {
+func describeRefusal(ev *nodeEvent, action string) (why, remedy string) {
 	if ev.details.rule == "" {
 		return ev.Reason, cmp.Or(ev.Hint, lookUpReason)
 	}

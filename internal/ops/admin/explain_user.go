@@ -19,7 +19,7 @@ func (e *explainer) checkUser(owner string) bool {
 	}
 	if !o.Users.Ready() {
 		unavailable := "the list of users is unavailable, because " + e.here() + " has not read it yet"
-		if last != nil && last.Code == mqtt.ServerUnavailable.String() {
+		if last != nil && last.ReasonCode == mqtt.ServerUnavailable {
 			return e.stop(fmt.Sprintf("the client was refused %s: %s", e.when(last), unavailable), readUsersRemedy)
 		}
 		e.unknown(unavailable + ", so the client's user could not be checked")
@@ -30,7 +30,7 @@ func (e *explainer) checkUser(owner string) bool {
 		return true
 	}
 	// A connection that outlived the deletion was admitted by another method, such as a token.
-	outlived := last != nil && last.What == disconnected && last.Code != mqtt.NotAuthorized.String() && last.last.After(u.Changed)
+	outlived := last != nil && last.IsDisconnect() && last.ReasonCode != mqtt.NotAuthorized && last.last.After(u.Changed)
 	if name == "" || outlived {
 		e.step("client", "a stored user named %q was deleted %s, but the client may authenticate in another way", u.Name, e.ago(u.Changed))
 		return true

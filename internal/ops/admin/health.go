@@ -61,7 +61,7 @@ func nameHolders(all []Problem, holders *metrics.Holders, notReady error) {
 // addProblemSources reports the problems that follow from the clients' events and waiting messages.
 func (a *Admin) addProblemSources() {
 	h := a.opts.History
-	for _, find := range []func(time.Time) []Problem{h.refusals.problems, h.flapping.problems, h.churn.problems, a.waitProblems} {
+	for _, find := range []func(time.Time) []Problem{h.refused.problems, h.flapping.problems, h.churn.problems, a.waitProblems} {
 		a.opts.Problems.AddSource(health.Clients, func() []Problem { return find(time.Now()) })
 	}
 }

@@ -47,8 +47,8 @@ var refusalKinds = [...]refusalKind{
 	refusedSubscription: {session.ReportSubscriptionRefused, "subscription", health.SubscriptionsRefused},
 }
 
-// refusals tracks the clients that the node is refusing.
-type refusals struct {
+// refusalTracker tracks the clients that the node is refusing without an operator having asked.
+type refusalTracker struct {
 	mu     sync.Mutex
 	byKind [len(refusalKinds)]refusedClients
 }
@@ -78,8 +78,8 @@ type refusedClient struct {
 	holder                fair.Holder
 }
 
-// bannedHint is for the refusal of a banned client, whose log line has no hint.
-const bannedHint = "fix or switch off the device, or lift its ban (rocketmqtt bans list)"
+// bannedHint is for a client that flappingLimit has banned. Its log line has no hint.
+const bannedHint = "the broker has banned it for reconnecting too often; fix the device, and it gets in when the ban ends"
 
 // kindOf returns the index in refusalKinds for a report, or false if the report is no refusal.
 func kindOf(what string, d *details) (int, bool) {
@@ -92,11 +92,14 @@ func kindOf(what string, d *details) (int, bool) {
 	return refusedPublish, what == session.ReportDisconnected && d.topic != ""
 }
 
-func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
+func (rs *refusalTracker) observe(r *session.Report, d *details, now time.Time) {
+	// A stolen device may retry for years after its ban. If that counted, the broker would never be
+	// healthy, and its reason would hide the devices that are locked out by mistake.
 	kind, ok := kindOf(r.What, d)
-	if !ok {
+	if !ok || r.Error.Intended {
 		return
 	}
+
 	key := refusedKey{client: truncate(r.Client)}
 	if key.client == "" {
 		key.address = r.Peer.Addr.Addr()
@@ -123,26 +126,26 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 	}
 	c.until, c.last = now.Add(min(max(2*now.Sub(c.last), minRefusalHold), maxRefusalHold)), now
 	if c.reason != truncate(r.Error.Reason) || c.subject != d.subject() {
-		c.reason, c.subject, c.hint = cloneTruncated(r.Error.Reason), cloneTruncated(d.subject()), cloneTruncated(d.hint)
+		c.reason, c.subject = cloneTruncated(r.Error.Reason), cloneTruncated(d.subject())
 	}
 	if user := cmp.Or(d.user, truncate(r.Principal)); c.user != user {
 		c.user = cloneTruncated(user)
 	}
-	c.code, c.holder = r.Error.Code, d.holder
+	c.code, c.holder, c.hint = r.Error.Code, d.holder, d.hint
 	if c.code == mqtt.Banned {
 		c.hint = bannedHint
 	}
 }
 
 // accepted ends the refusal of a client that has connected.
-func (rs *refusals) accepted(e *session.Event) {
+func (rs *refusalTracker) accepted(e *session.Event) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	delete(rs.byKind[refusedConnect].all, refusedKey{client: truncate(e.Client)})
 }
 
 // isLasting reports whether the refusals of one client are a problem by themselves.
-func (rs *refusals) isLasting(kind int, client string, now time.Time) bool {
+func (rs *refusalTracker) isLasting(kind int, client string, now time.Time) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	c := rs.byKind[kind].all[refusedKey{client: truncate(client)}]
@@ -150,7 +153,7 @@ func (rs *refusals) isLasting(kind int, client string, now time.Time) bool {
 }
 
 // latestUnnamed returns why connections are being refused before their client ID is known, or "".
-func (rs *refusals) latestUnnamed(now time.Time) (reason string) {
+func (rs *refusalTracker) latestUnnamed(now time.Time) (reason string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	var last time.Time
@@ -164,7 +167,7 @@ func (rs *refusals) latestUnnamed(now time.Time) (reason string) {
 
 // purge forgets the clients that have stopped trying. If a map is full, it also forgets those that
 // may only be backing off.
-func (rs *refusals) purge(now time.Time) {
+func (rs *refusalTracker) purge(now time.Time) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for i := range rs.byKind {
@@ -176,7 +179,7 @@ func (rs *refusals) purge(now time.Time) {
 	}
 }
 
-func (rs *refusals) problems(now time.Time) (all []Problem) {
+func (rs *refusalTracker) problems(now time.Time) (all []Problem) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for i := range rs.byKind {

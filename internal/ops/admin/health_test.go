@@ -105,21 +105,21 @@ func TestRefusalProblem(t *testing.T) {
 		}
 	}
 	refuse(1)
-	wantProblem(t, h.refusals.problems(now), "", "")
+	wantProblem(t, h.refused.problems(now), "", "")
 	refuse(40)
-	wantProblem(t, h.refusals.problems(now), "ConnectsRefused", "41 connect attempts by 40 clients were refused: wrong password")
+	wantProblem(t, h.refused.problems(now), "ConnectsRefused", "41 connect attempts by 40 clients were refused: wrong password")
 	now = now.Add(2 * time.Minute)
-	h.refusals.purge(now)
-	wantProblem(t, h.refusals.problems(now), "", "")
+	h.refused.purge(now)
+	wantProblem(t, h.refused.problems(now), "", "")
 	refuse(40)
-	wantProblem(t, h.refusals.problems(now.Add(3*time.Minute)), "ConnectsRefused", "40 clients")
-	wantProblem(t, h.refusals.problems(now.Add(5*time.Minute)), "", "")
+	wantProblem(t, h.refused.problems(now.Add(3*time.Minute)), "ConnectsRefused", "40 clients")
+	wantProblem(t, h.refused.problems(now.Add(5*time.Minute)), "", "")
 	for i := range 40 {
 		h.OnEvent(&session.Event{Kind: session.Connected, Client: fmt.Sprint(i)})
 	}
-	wantProblem(t, h.refusals.problems(now), "", "")
+	wantProblem(t, h.refused.problems(now), "", "")
 	refuse(maxRefusedClients + 1)
-	wantProblem(t, h.refusals.problems(now), "ConnectsRefused", "at least 10000 connect attempts")
+	wantProblem(t, h.refused.problems(now), "ConnectsRefused", "at least 10000 connect attempts")
 }
 
 // One device that keeps trying is a problem within a minute, even if it changes its ID.
@@ -128,12 +128,12 @@ func TestLastingRefusals(t *testing.T) {
 		h, now := NewHistory(), time.Now()
 		h.events.now = func() time.Time { return now }
 		for _, id := range ids {
-			wantProblem(t, h.refusals.problems(now), "", "")
+			wantProblem(t, h.refused.problems(now), "", "")
 			h.OnReport(&session.Report{What: session.ReportRefused, Client: id, Error: &mqtt.Error{Reason: "wrong password"}})
 			now = now.Add(19 * time.Second)
 		}
-		wantProblem(t, h.refusals.problems(now), "ConnectsRefused", "wrong password")
-		wantProblem(t, h.refusals.problems(now.Add(time.Minute)), "", "")
+		wantProblem(t, h.refused.problems(now), "ConnectsRefused", "wrong password")
+		wantProblem(t, h.refused.problems(now.Add(time.Minute)), "", "")
 	}
 }
 
@@ -199,7 +199,7 @@ func TestLimitEventsBoundsRefusals(t *testing.T) {
 	for i := range 100 {
 		h.OnReport(&session.Report{What: session.ReportRefused, Client: fmt.Sprint(i), Error: &mqtt.Error{Reason: "full"}})
 	}
-	if events, clients := h.events.refusals.length, len(h.refusals.byKind[refusedConnect].all); events > 10 || clients != 20 {
+	if events, clients := h.events.refusals.length, len(h.refused.byKind[refusedConnect].all); events > 10 || clients != 20 {
 		t.Errorf("kept %d events and %d clients", events, clients)
 	}
 }

@@ -18,7 +18,7 @@ import (
 type History struct {
 	events *events
 
-	refusals refusals
+	refused  refusalTracker
 	flapping flapping
 	churn    churn
 	waits    atomic.Pointer[waits]
@@ -63,7 +63,7 @@ func (h *History) OnEvent(e *session.Event) {
 		h.flapping.observe(e)
 	}
 	if e.Kind == session.Connected {
-		h.refusals.accepted(e)
+		h.refused.accepted(e)
 	}
 }
 
@@ -72,7 +72,7 @@ func (h *History) OnEvent(e *session.Event) {
 func (h *History) OnReport(r *session.Report) {
 	d := detailsOf(r.Error)
 	h.events.report(r, &d)
-	h.refusals.observe(r, &d, h.events.now())
+	h.refused.observe(r, &d, h.events.now())
 }
 
 // OnRefusal is the callback for server.Options.Refused. It does not block.
@@ -146,7 +146,7 @@ func secondsBetween(now, before *sample) float64 { return max(now.at.Sub(before.
 
 // Record adds a snapshot to the time series. It must be called every RecordInterval.
 func (h *History) Record(s *metrics.Snapshot, at time.Time) {
-	h.refusals.purge(at)
+	h.refused.purge(at)
 	h.flapping.purge(at)
 	h.churn.purge(at)
 	now := sample{at: at, s: s, process: metrics.ReadProcess()}

@@ -26,13 +26,13 @@ const (
 func (a *Admin) raiseLocalLogLevel(ctx context.Context, level slog.Level, d time.Duration) LogLevel {
 	until := a.opts.LogLevel.Set(level, d)
 	// Both actions are recorded while the level is raised, so logLevel=warn does not hide them.
-	a.audit(ctx, actionRaiseLogLevel, fmt.Sprintf("%s for %v", strings.ToLower(level.String()), d), nil)
+	a.audit(ctx, actionRaiseLogLevel, about(fmt.Sprintf("%s for %v", strings.ToLower(level.String()), d)), nil)
 	return LogLevel{Level: a.currentLogLevel(ctx), Until: &until}
 }
 
 // resetLocalLogLevel returns to the configured level.
 func (a *Admin) resetLocalLogLevel(ctx context.Context) LogLevel {
-	a.audit(ctx, actionResetLogLevel, "logLevel", nil)
+	a.audit(ctx, actionResetLogLevel, about("logLevel"), nil)
 	a.opts.LogLevel.Clear()
 	return LogLevel{Level: a.currentLogLevel(ctx)}
 }

@@ -66,6 +66,20 @@ func (a *Admin) setting(key string) string {
 	return ""
 }
 
+func (a *Admin) isInMemory() bool {
+	return a.cluster.IsStandalone() && a.setting("persistence") == "false"
+}
+
+// volatilityNotes warns if the broker loses what the operator is adding, such as "bans". Most
+// mosquitto.conf files turn persistence off by not mentioning it.
+func (a *Admin) volatilityNotes(what string) []string {
+	if !a.isInMemory() {
+		return nil
+	}
+	return []string{"This broker keeps its " + what + " only in memory, and loses them when it restarts. " +
+		"To keep them, turn on the setting persistence, restart the broker, and add them again."}
+}
+
 // Storage describes the message store.
 type Storage struct {
 	Kind       string   `json:"kind" enum:"embedded,rocketmq" doc:"The kind of store."`
@@ -119,7 +133,7 @@ func (a *Admin) localStorage() Storage {
 	st.Resent = now.s.Value("rocketmq_resends_total")
 	if now.s.Store != nil {
 		st.Log = logOf(now.s)
-		st.Log.InMemory = a.setting("persistence") == "false"
+		st.Log.InMemory = a.isInMemory()
 		st.Log.Wait = syncSeconds(now.s, before.s)
 		if st.Log.Wait == 0 {
 			st.Log.Wait = syncSeconds(now.s, nil)

@@ -149,7 +149,7 @@ func parseLogID(id string) *store.Position {
 // modify the result.
 func (a *Admin) Payload(ctx context.Context, name, id string) ([]byte, error) {
 	rec, err := a.findRecord(name, id)
-	a.audit(ctx, "download payload", name, err)
+	a.audit(ctx, "download payload", about(name), err)
 	return rec.Payload, err
 }
 

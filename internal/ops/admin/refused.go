@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // Refusal describes a client that this node is refusing, however rarely.
@@ -23,7 +22,7 @@ type Refusal struct {
 
 // LocalRefusals returns up to limit of the clients that this node has refused most recently.
 func (a *Admin) LocalRefusals(limit int) []Refusal {
-	all := a.opts.History.refusals.list(time.Now())
+	all := a.opts.History.refused.list(time.Now())
 	slices.SortFunc(all, func(a, b Refusal) int { return b.Last.Compare(a.Last) })
 	all = all[:min(len(all), limit)]
 
@@ -34,7 +33,7 @@ func (a *Admin) LocalRefusals(limit int) []Refusal {
 	return all
 }
 
-func (rs *refusals) list(now time.Time) (all []Refusal) {
+func (rs *refusalTracker) list(now time.Time) (all []Refusal) {
 	type sameUser struct{ operation, user, reason string }
 	rows := map[sameUser]int{}
 
@@ -64,29 +63,4 @@ func (rs *refusals) list(now time.Time) (all []Refusal) {
 		}
 	}
 	return all
-}
-
-// Subject returns the client of a refusal or a disconnect, as a problem would name it.
-func (e *Event) Subject() health.Subject {
-	s := health.Subject{Kind: health.ClientSubject, Name: e.Client, User: e.User}
-	for code, cause := range refusalCauses {
-		if e.Code == code.String() { // an event of another node has only the text
-			s.Cause = cause
-		}
-	}
-	return s
-}
-
-// IsRefusedConnect reports whether the event is a failed attempt to connect.
-func (e *Event) IsRefusedConnect() bool { return e.What == session.ReportRefused }
-
-// IsDisconnect reports whether the event is the end of a connection.
-func (e *Event) IsDisconnect() bool { return e.What == disconnected }
-
-// Latest returns the time of the last occurrence.
-func (e *Event) Latest() time.Time {
-	if e.Last != nil {
-		return *e.Last
-	}
-	return e.Time
 }

@@ -151,7 +151,7 @@ func (a *Admin) CountRetained(filter string) (n int, err error) {
 // retained after the count may therefore be cleared too.
 func (a *Admin) ClearRetained(ctx context.Context, filter string, expect int) (cleared int, err error) {
 	cleared, err = a.clearRetained(filter, expect)
-	a.audit(ctx, "clear retained messages", fmt.Sprintf("%s (%d)", filter, expect), err)
+	a.audit(ctx, "clear retained messages", about(fmt.Sprintf("%s (%d)", filter, expect)), err)
 	return cleared, err
 }
 

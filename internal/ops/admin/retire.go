@@ -41,6 +41,6 @@ func (a *Admin) Retire(ctx context.Context, r *Retire) (status Retirement, err e
 	if r.IgnoreScheduled {
 		outcome += ", ignoring scheduled messages"
 	}
-	a.audit(ctx, "retire broker", fmt.Sprintf("%q to %q: %s", r.Broker, r.To, outcome), err)
+	a.audit(ctx, "retire broker", about(fmt.Sprintf("%q to %q: %s", r.Broker, r.To, outcome)), err)
 	return status, err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -29,7 +30,11 @@ type Rewound struct {
 // Rewind makes a recipient get the stored messages from a time on, and skip the earlier ones.
 func (a *Admin) Rewind(ctx context.Context, r *Rewind) (Rewound, error) {
 	done, err := a.rewind(ctx, r)
-	a.audit(ctx, "rewind", r.String(), err)
+	subject := about(r.String())
+	if r.Kind == "session" {
+		subject.target = newTarget(health.ClientSubject, r.Name)
+	}
+	a.audit(ctx, "rewind", subject, err)
 	return done, err
 }
 

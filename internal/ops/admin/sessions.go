@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -123,14 +124,20 @@ func (c *Cluster) DeleteSessions(ctx context.Context, sessions []SelectedSession
 }
 
 func (a *Admin) auditDeletion(ctx context.Context, sessions []SelectedSession, done *SessionDeletion, err error) {
-	about := fmt.Sprintf("%d of %d", done.Deleted, len(sessions))
+	subject := about(fmt.Sprintf("%d of %d", done.Deleted, len(sessions)))
 	if len(sessions) > 0 {
-		about += fmt.Sprintf(", from %.100q to %.100q", sessions[0].ID, sessions[len(sessions)-1].ID)
+		subject.text += fmt.Sprintf(", from %.100q to %.100q", sessions[0].ID, sessions[len(sessions)-1].ID)
 	}
+	// Other nodes report only how many they have deleted, so this is the selection.
+	subject.target = newTarget(health.ClientSubject)
+	for _, s := range sessions {
+		subject.target.add(s.ID)
+	}
+
 	if err == nil && done.Unanswered > 0 {
 		err = errors.New(strings.Join(done.Notes, " "))
 	}
-	a.audit(ctx, "delete sessions", about, err)
+	a.audit(ctx, "delete sessions", subject, err)
 }
 
 // deleteOnOwners has other nodes delete their clients' sessions, and adds the results to done.

@@ -62,7 +62,7 @@ const (
 // default duration.
 func (a *Admin) startLocalTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
 	rule, err := a.startTrace(client, filter, minutes)
-	a.audit(ctx, actionStartTrace, describeTrace(client, filter), err)
+	a.audit(ctx, actionStartTrace, about(describeTrace(client, filter)), err)
 	return rule, err
 }
 
@@ -84,7 +84,7 @@ func (a *Admin) startTrace(client, filter string, minutes int) (FollowRule, erro
 // stopLocalTrace removes the trace rule with the given client and filter.
 func (a *Admin) stopLocalTrace(ctx context.Context, client, filter string) {
 	a.opts.Tracer.Stop(client, filter)
-	a.audit(ctx, actionStopTrace, describeTrace(client, filter), nil)
+	a.audit(ctx, actionStopTrace, about(describeTrace(client, filter)), nil)
 }
 
 func describeTrace(client, filter string) string { return strings.TrimSpace(client + " " + filter) }

@@ -26,7 +26,7 @@ func (a *Admin) Export(ctx context.Context, w io.Writer) error {
 	if a.opts.Transfer != nil {
 		err = ExplainTransferError(a.opts.Transfer.Export(ctx, w))
 	}
-	a.audit(ctx, "export", "users, sessions and retained messages", err)
+	a.audit(ctx, "export", about("users, sessions and retained messages"), err)
 	return err
 }
 
@@ -34,14 +34,14 @@ func (a *Admin) Export(ctx context.Context, w io.Writer) error {
 func (a *Admin) Import(ctx context.Context, in io.Reader, o transfer.ImportOptions) (*transfer.Report, error) {
 	report, err := a.importFrom(ctx, in, o)
 
-	about := "sessions and retained messages"
+	text := "sessions and retained messages"
 	if err == nil {
-		about = termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
+		text = termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
 		if changed := report.Users + report.Revocations; changed > 0 {
-			about = termtext.Plural(changed, "user") + ", " + about
+			text = termtext.Plural(changed, "user") + ", " + text
 		}
 	}
-	a.audit(ctx, "import", about, err)
+	a.audit(ctx, "import", about(text), err)
 	return report, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,9 @@ type UserResult struct {
 	Username string `json:"username" doc:"The MQTT user name."`
 	Result   string `json:"result" enum:"created,replaced,unchanged,exists" doc:"What happened. A user that already had this password is unchanged. exists: POST /users/add has left the user alone."`
 	Password string `json:"password,omitempty" doc:"The password, if the broker generated it. It cannot be retrieved again."`
+
+	WasDeleted bool   `json:"wasDeleted,omitempty" doc:"The user had been deleted. If it has its former password again, the device that was locked out can connect."`
+	Note       string `json:"note,omitempty" doc:"A warning, such as that the user is lost when the broker stops."`
 
 	ShadowedBy string `json:"shadowedBy,omitempty" doc:"The password file or setting that decides about this name instead, on the listeners in parentheses or else on all."`
 	Overrides  string `json:"overrides,omitempty" doc:"The password file that has the same name, but has no effect because it comes later in login."`
@@ -83,6 +87,8 @@ func (a *Admin) emptyUserPage() (UserPage, error) {
 	page := UserPage{Users: []User{}, Total: a.opts.Users.Count()}
 	if !a.opts.AcceptsUsers() {
 		page.Notes = []string{"No listener accepts stored users: " + acceptUsersRemedy + "."}
+	} else {
+		page.Notes = a.volatilityNotes("users")
 	}
 	return page, nil
 }
@@ -172,7 +178,7 @@ func (a *Admin) CheckUsers(changes []users.Change) error {
 // Hashing a batch of chosen passwords can take minutes.
 func (a *Admin) SetUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
 	results, err := a.setUsers(ctx, changes)
-	a.audit(ctx, "set user", summarizeChanges(changes), err)
+	a.audit(ctx, "set user", aboutChanges(changes, results), err)
 	return results, err
 }
 
@@ -183,16 +189,41 @@ func (a *Admin) AddUsers(ctx context.Context, changes []users.Change) ([]UserRes
 		changes[i].UnlessExists = true
 	}
 	results, err := a.setUsers(ctx, changes)
-	a.audit(ctx, "add user", summarizeChanges(changes), err)
+	a.audit(ctx, "add user", aboutChanges(changes, results), err)
 	return results, err
 }
 
-func summarizeChanges(changes []users.Change) string {
-	names := make([]string, len(changes))
-	for i := range changes {
-		names[i] = changes[i].Name
+// aboutChanges names the users that were changed or, after an error, all that were requested.
+func aboutChanges(changes []users.Change, results []UserResult) auditSubject {
+	var changed, unchanged, wasDeleted []string
+	for i, c := range changes {
+		if results != nil && results[i].isUnchanged() {
+			unchanged = append(unchanged, c.Name)
+			continue
+		}
+		changed = append(changed, c.Name)
+		if results != nil && results[i].WasDeleted {
+			wasDeleted = append(wasDeleted, c.Name)
+		}
 	}
-	return SummarizeUsers(names)
+	return aboutUsers(changed...).withUsers("wasDeleted", wasDeleted).withUsers("unchanged", unchanged)
+}
+
+func (r *UserResult) isUnchanged() bool {
+	return r.Result == string(users.Exists) || r.Result == string(users.Unchanged)
+}
+
+// aboutKnownUsers names the users of a request, and lists the unknown ones apart.
+func aboutKnownUsers(names, notFound []string) auditSubject {
+	isUnknown := make(map[string]bool, len(notFound))
+	for _, name := range notFound {
+		isUnknown[name] = true
+	}
+	known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return isUnknown[name] })
+	if len(known) == 0 { // the record should still say what was attempted
+		return auditSubject{text: SummarizeUsers(names)}.withUsers("notFound", notFound)
+	}
+	return aboutUsers(known...).withUsers("notFound", notFound)
 }
 
 func (a *Admin) setUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
@@ -213,10 +244,12 @@ func (a *Admin) setUsers(ctx context.Context, changes []users.Change) ([]UserRes
 		return nil, usersError(err)
 	}
 
+	note := strings.Join(a.volatilityNotes("users"), " ")
 	for i, c := range changes {
 		r := &out[i]
 		if r.Result == "" {
-			r.Result, r.Password, r.Overrides = string(results[0].Outcome), results[0].Password, a.opts.RankOf(c.Name).Overrides
+			r.Result, r.Password, r.WasDeleted = string(results[0].Outcome), results[0].Password, results[0].WasDeleted
+			r.Overrides, r.Note = a.opts.RankOf(c.Name).Overrides, note
 			results = results[1:]
 		}
 		r.Username, r.ShadowedBy = c.Name, a.opts.ShadowOf(c.Name)
@@ -231,14 +264,14 @@ func (a *Admin) DeleteUsers(ctx context.Context, names []string) (DeletedUsers, 
 	if err == nil && out.Deleted == 0 && len(names) > 0 {
 		err = a.userNotFound(names[0])
 	}
-	a.audit(ctx, "delete user", SummarizeUsers(names), err)
+	a.audit(ctx, "delete user", aboutKnownUsers(names, out.NotFound), err)
 	return out, err
 }
 
 // DeleteUsersIfPresent is like DeleteUsers, but also succeeds if none of the users exists.
 func (a *Admin) DeleteUsersIfPresent(ctx context.Context, names []string) (DeletedUsers, error) {
 	out, err := a.deleteUsers(ctx, names)
-	a.audit(ctx, "delete user", SummarizeUsers(names), err)
+	a.audit(ctx, "delete user", aboutKnownUsers(names, out.NotFound), err)
 	return out, err
 }
 

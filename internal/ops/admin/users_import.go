@@ -7,32 +7,33 @@ import (
 	"io"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/userfile"
 )
 
 // ImportUsers creates or replaces the users in a credential file.
 func (a *Admin) ImportUsers(ctx context.Context, in io.Reader, progress func(transfer.UsersReport) error) (*transfer.UsersReport, error) {
-	report, err := a.importUsers(ctx, in, progress)
-
-	about := "a file"
+	subject := auditSubject{text: "a file", target: newTarget(health.UserSubject)}
+	report, err := a.importUsers(ctx, in, transfer.UsersOptions{Progress: progress, Changed: subject.target.add})
 	if err == nil {
-		about = fmt.Sprintf("%d created and %d replaced", report.Created, report.Replaced)
+		subject.text = fmt.Sprintf("%d created and %d replaced", report.Created, report.Replaced)
+		report.Notes = append(report.Notes, a.volatilityNotes("users")...)
 	}
-	a.audit(ctx, "import users", about, err)
+	a.audit(ctx, "import users", subject, err)
 	return report, err
 }
 
-func (a *Admin) importUsers(ctx context.Context, in io.Reader, progress func(transfer.UsersReport) error) (*transfer.UsersReport, error) {
+func (a *Admin) importUsers(ctx context.Context, in io.Reader, o transfer.UsersOptions) (*transfer.UsersReport, error) {
 	if a.opts.Transfer == nil {
 		return nil, errNoTransfer
 	}
 	if err := a.checkUsersAccepted(); err != nil {
 		return nil, err
 	}
-	report, err := a.opts.Transfer.ImportUsers(ctx, in, transfer.UsersOptions{
-		ShadowOf: a.opts.ShadowOf, OverriddenBy: func(name string) string { return a.opts.RankOf(name).Overrides }, Progress: progress,
-	})
+
+	o.ShadowOf, o.OverriddenBy = a.opts.ShadowOf, func(name string) string { return a.opts.RankOf(name).Overrides }
+	report, err := a.opts.Transfer.ImportUsers(ctx, in, o)
 	if err == nil {
 		return report, nil
 	}

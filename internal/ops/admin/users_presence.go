@@ -182,13 +182,11 @@ func (a *Admin) collectPresences(names []string) presences {
 		}
 	}
 
-	banned := mqtt.Banned.String()
 	a.opts.History.events.visitAttempts(func(e *Event) {
 		if !wanted[e.User] {
 			return
 		}
-		isBan := (e.hasCode && e.code == mqtt.Banned) || e.Code == banned
-		seen := Sighting{Time: e.last, Client: e.Client, Address: e.peer.Addr(), Reason: e.Reason, Banned: isBan}
+		seen := Sighting{Time: e.last, Client: e.Client, Address: e.peer.Addr(), Reason: e.Reason, Banned: e.ReasonCode == mqtt.Banned}
 		if e.IsDisconnect() {
 			all.add(e.User, &Presence{Ended: seen})
 		} else {

@@ -40,7 +40,7 @@ func (c *Cluster) User(ctx context.Context, name string) (User, error) {
 // them. The current passwords stay valid.
 func (a *Admin) EndOldPasswords(ctx context.Context, names []string) (EndedPasswords, error) {
 	out, err := a.endOldPasswords(ctx, names)
-	a.audit(ctx, "end old passwords", SummarizeUsers(names), err)
+	a.audit(ctx, "end old passwords", aboutKnownUsers(names, out.NotFound), err)
 	return out, err
 }
 

@@ -2,10 +2,11 @@ package console
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
@@ -70,7 +71,9 @@ func eventRow(e *admin.Event) node {
 }
 
 // closedBy describes the values of Event.By.
-var closedBy = map[string]string{"client": "by the client", "server": "by the broker", "network": "without DISCONNECT"}
+var closedBy = map[string]string{
+	admin.ByClient: "by the client", admin.ByServer: "by the broker", admin.ByNetwork: "without DISCONNECT",
+}
 
 // byOperator names the operator. A command on the node's own machine has no login.
 func byOperator(name string) string {
@@ -89,52 +92,52 @@ func clientOfEvent(e *admin.Event) node {
 		when(hasPort(e.Address), el("small", e.Address)))
 }
 
-// isNormalDisconnect reports whether the client has left with the reason code 0.
-func isNormalDisconnect(e *admin.Event) bool { return e.By == "client" && e.Code == "0x00 Success" }
-
 func eventReason(e *admin.Event) string {
-	return either(isNormalDisconnect(e), cmp.Or(e.Reason, "Normal disconnect"), e.Reason)
+	return either(e.IsNormalDisconnect(), cmp.Or(e.Reason, "Normal disconnect"), e.Reason)
 }
 
 func detailsOfEvent(e *admin.Event) node {
 	// a client's text stays as it is
-	reason := either(e.By == "client", eventReason(e), capital(eventReason(e)))
-	return group(reason, when(e.Code != "" && !isNormalDisconnect(e), " ", tag(e.Code)), small("", readableFields(e.About)),
+	reason := either(e.By == admin.ByClient, eventReason(e), capital(eventReason(e)))
+	return group(reason, when(e.Code != "" && !e.IsNormalDisconnect(), " ", tag(e.Code)), small("", eventDetails(e)),
 		when(e.Hint != "", el("small", advice(capital(fillIn(e.Hint, e.User))))))
 }
 
+// subjectOfAction links the first client or user, which is the one that a filtered list asked for.
 func subjectOfAction(e *admin.Event) node {
-	switch e.What {
-	case "disconnect", "delete session", "ban client", "ban and purge client", "lift ban of client":
-		return clientLink(e.About)
-	case "set user", "add user", "delete user", "end old passwords", "ban user", "ban and purge user", "lift ban of user":
-		if !strings.Contains(e.About, " users: ") { // see admin.SummarizeUsers
-			return userLink(e.About)
-		}
+	t := e.Target
+	if t == nil || len(t.Names) == 0 {
+		return el("span.clamped", attr("title", showText(e.About)), e.About)
 	}
-	return el("span.clamped", attr("title", showText(e.About)), e.About)
+	first := subjectLink(health.Subject{Kind: t.Kind, Name: t.Names[0]}, t.Names[0])
+	// About may say more, such as the time of a rewind.
+	return group(first, when(t.Count > 1, " and ", termtext.Plural(t.Count-1, "other "+t.Kind)),
+		when(e.About != t.Names[0], el("small.clamped", attr("title", showText(e.About)), e.About)))
 }
 
 func resultOfAction(e *admin.Event) node {
-	return group(when(e.Reason != admin.ActionDone, el("span.denied", "Failed: ", e.Reason)),
+	return group(when(e.Reason != admin.ActionDone, el("span.denied", "Failed: ", e.Reason)), small("", readableFields(e.Fields)),
 		when(e.User != api.SocketUser, small("from ", e.Address)))
 }
 
-// fieldName matches the name of a log field in Event.About.
-var fieldName = regexp.MustCompile(
-	`(^| )(ban|claims|err|filter|holder|key|limit|messages|method|moreUnread|note|other|owner|rule|size|topic|waited)=`)
+// eventDetails returns the fields of a client's event. A node of version 0.6 sends only their text.
+func eventDetails(e *admin.Event) string {
+	return either(len(e.Fields) > 0, readableFields(e.Fields), e.About)
+}
 
 // fieldTitles has the fields whose names mean nothing outside the log.
 var fieldTitles = map[string]string{
-	"err": "", "note": "", "holder": "", "key": "setting: ", "claims": "claimed user: ", "moreUnread": "more unread: ",
+	"err": "", "holder": "", "key": "setting: ", "claims": "claimed user: ", "moreUnread": "more unread: ",
+	"wasDeleted": "Had been deleted: ", "unchanged": "Unchanged: ", "notFound": "Not found: ",
 }
 
-// readableFields turns a text such as "topic=a err=b" into "topic: a · b".
-func readableFields(about string) string {
-	text := fieldName.ReplaceAllStringFunc(about, func(field string) string {
-		name := strings.Trim(field, " =")
-		title, isRenamed := fieldTitles[name]
-		return " · " + either(isRenamed, title, name+": ")
-	})
-	return strings.TrimSuffix(strings.TrimPrefix(text, " · "), " · ")
+// readableFields returns a text such as "topic: a · setting: maxConn".
+func readableFields(fields []admin.EventField) string {
+	var parts []string
+	for _, f := range fields {
+		if title, isRenamed := fieldTitles[f.Name]; f.Value != "" {
+			parts = append(parts, either(isRenamed, title, f.Name+": ")+f.Value)
+		}
+	}
+	return strings.Join(parts, " · ")
 }

@@ -125,6 +125,7 @@ func (c *Console) confirmLift(r *http.Request) (page, error) {
 	return ask(r, &question{
 		Title: "Lift this ban?", Name: r.FormValue("value"), Button: "Lift ban", Back: "/bans",
 		Text: "Matching clients can connect again at once, unless another ban applies to them.",
+		Note: banNote(c.Admin.BanOf(r.FormValue("kind"), r.FormValue("value"))),
 	})
 }
 

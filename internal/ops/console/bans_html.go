@@ -13,6 +13,7 @@ func (p *bansPage) render(isOperator bool) content {
 	}
 	return content{title: "Bans", menu: "/bans", body: group(
 		el("h1", "Bans"),
+		each(p.Notes, func(note *string) node { return el("p.banner.look", *note) }),
 		when(isOperator, el("form.bar", local("action", "/bans/add"),
 			dropDown("Kind", "kind", "", []option{{"client", "Client ID"}, {"user", "User"}, {"address", "Address or network"}}),
 			textField("Value", "value", "", "pump-7", attr("class", "name"), attr("required")),
@@ -27,10 +28,21 @@ func banRow(b *admin.Ban, isOperator bool) node {
 		cell("Kind", whole, banKind(b.Kind), when(b.Purge, " ", tag("purged"))),
 		cell("Value", banSubject(b)),
 		cell("Reason", when(b.Reason+b.By != "",
-			el("span", b.Reason, when(b.By != "", el("small", either(b.By == "automatic", b.By, byOperator(b.By))))))),
+			el("span", b.Reason, when(b.By != "", el("small", banAuthor(b)))))),
 		cell("Since", timestamp(b.Since)),
 		cell("Expires", whole, timestampOr(b.Expires, "never")),
 		when(isOperator, el("td.n", el("a", href(liftPath(b)), "Lift…"))))
+}
+
+func banAuthor(b *admin.Ban) string { return either(b.IsAutomatic(), b.By, byOperator(b.By)) }
+
+// banNote says who added a ban and why, for an operator who might lift it. b may be nil.
+func banNote(b *admin.Ban) node {
+	if b == nil {
+		return nil
+	}
+	return el("p.ban-note", "Banned ", recently(b.Since), " ", either(b.IsAutomatic(), "by the broker", byOperator(b.By)),
+		either(b.Reason != "", group(", with the note ", el("q", b.Reason)), group(", without a note")), ".")
 }
 
 func banSubject(b *admin.Ban) node {

@@ -6,6 +6,7 @@ import "net/http"
 type question struct {
 	Title  string
 	Name   string // what the action applies to, if it has a name; may be controlled by a client
+	Note   node   // what the operator should know first; may be nil
 	Text   string // the consequences
 	Button string
 	Back   string // where to go instead
@@ -24,7 +25,7 @@ func ask(r *http.Request, q *question) (page, error) {
 
 func (q *question) render(isOperator bool) content {
 	return content{title: q.Title, body: el("section.health.look.question",
-		el("h1", q.Title), when(q.Name != "", el("p.name.subject", q.Name)), el("p", q.Text),
+		el("h1", q.Title), when(q.Name != "", el("p.name.subject", q.Name)), q.Note, el("p", q.Text),
 		el("form.confirm", postTo(q.Action), q.Fields, confirmButtons(isOperator, q.Back, q.Button, operatorsOnly)),
 	)}
 }

@@ -61,10 +61,13 @@ func (c *Console) connect(r *http.Request) (page, error) {
 	if slices.ContainsFunc(e.Methods, needsPassword) {
 		p.Settings.User = cmp.Or(p.User, "USER")
 	}
-	if e.BindsClientID {
-		p.Settings.ClientID = p.Settings.User
-	}
-	p.Settings.Topic = exampleTopic(c.Admin.PossiblePermissions(p.Settings.ClientID, p.Settings.User))
+
+	// Unless the ID is bound, mosquitto_pub gets a random one, which the topic must not depend on.
+	// The suffix keeps an example from taking over the session of a device that is named like its user.
+	s := p.Settings
+	boundID := either(s.hasBoundID(), s.User, "")
+	s.ClientID = cmp.Or(boundID, cmp.Or(s.User, "device")+"-example")
+	s.Topic = exampleTopic(c.Admin.PossiblePermissions(boundID, s.User))
 	return p, nil
 }
 

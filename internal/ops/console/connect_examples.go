@@ -20,7 +20,7 @@ type clientSettings struct {
 	admin.Endpoint
 	Host, Topic string
 	User        string // empty if the listener needs no password
-	ClientID    string // empty if any will do
+	ClientID    string
 }
 
 // example is the code for one client.
@@ -35,6 +35,9 @@ func (s *clientSettings) examples() []example {
 }
 
 func (s *clientSettings) isWebSocket() bool { return strings.HasPrefix(s.Protocol, "ws") }
+
+// hasBoundID reports whether the user's name is the only client ID that the listener accepts.
+func (s *clientSettings) hasBoundID() bool { return s.BindsClientID && s.User != "" }
 
 func (s *clientSettings) hasTLS() bool { return s.Protocol == "tls" || s.Protocol == "wss" }
 
@@ -77,13 +80,15 @@ func (s *clientSettings) shell() string {
 	options := fmt.Sprintf("-h %s -p %d", word(s.Host), s.Port) +
 		lineIf(s.hasTLS(), " --cafile %s", certs.InitCAFile) + lineIf(s.NeedsCertificate,
 		" --cert client.crt --key client.key") + " \\\n " +
-		lineIf(s.User != "", ` -u %s -P "$%s"`, word(s.User), passwordVariable) + lineIf(s.ClientID != "", " -i %s", word(s.ClientID)) +
-		" -q 1 -t " + word(s.Topic)
-	return codeLines("mosquitto_sub "+options+" -v", " ", "mosquitto_pub "+options+" -m hello")
+		lineIf(s.User != "", ` -u %s -P "$%s"`, word(s.User), passwordVariable)
+	session, message := " -i "+word(s.ClientID)+" -c", " -q 1 -t "+word(s.Topic)
+	// A publisher that has to use the same client ID would delete the session without -c.
+	return codeLines("mosquitto_sub "+options+session+message+" -v", " ",
+		"mosquitto_pub "+options+either(s.hasBoundID(), session, "")+message+" -m hello")
 }
 
 func (s *clientSettings) python() string {
-	arguments := "mqtt.CallbackAPIVersion.VERSION2" + lineIf(s.ClientID != "", ", client_id=%s", literal(s.ClientID)) +
+	arguments := "mqtt.CallbackAPIVersion.VERSION2,\n    client_id=" + literal(s.ClientID) + ", clean_session=False" +
 		lineIf(s.isWebSocket(), `, transport="websockets"`)
 	return codeLines(
 		lineIf(s.User != "", "import os"),
@@ -107,7 +112,8 @@ func (s *clientSettings) python() string {
 func (s *clientSettings) javaScript() string {
 	options := codeLines(
 		lineIf(s.User != "", "  username: %s,\n  password: process.env.%s,", literal(s.User), passwordVariable),
-		lineIf(s.ClientID != "", "  clientId: %s,", literal(s.ClientID)),
+		"  clientId: "+literal(s.ClientID)+",",
+		"  clean: false,",
 		lineIf(s.hasTLS(), "  ca: fs.readFileSync(%q),", certs.InitCAFile),
 		lineIf(s.NeedsCertificate, "  cert: fs.readFileSync(%q),\n  key: fs.readFileSync(%q),", "client.crt", "client.key"),
 	)
@@ -115,7 +121,7 @@ func (s *clientSettings) javaScript() string {
 		lineIf(s.hasTLS(), `const fs = require("node:fs");`),
 		`const mqtt = require("mqtt");`,
 		" ",
-		"const client = mqtt.connect("+literal(listenerURL(&s.Endpoint, s.Host))+lineIf(options != "", ", {\n%s}", options)+");",
+		"const client = mqtt.connect("+literal(listenerURL(&s.Endpoint, s.Host))+", {\n"+options+"});",
 		`client.on("connect", () => {`,
 		"  client.subscribe("+literal(s.Topic)+", { qos: 1 });",
 		"  client.publish("+literal(s.Topic)+`, "hello", { qos: 1 });`,

@@ -44,7 +44,7 @@ func (p *connectPage) listeners() node {
 			methods = append(methods, cmp.Or(methodTitles[m], m))
 		}
 		return el("tr", el("td.whole", el("b", e.Name)),
-			el("td", el("span.name", listenerURL(e, p.hostFor(e))), when(e.OnlyLocal, el("small", "only from the broker's machine"))),
+			el("td", el("span.name.url", listenerURL(e, p.hostFor(e))), when(e.OnlyLocal, el("small", "only from the broker's machine"))),
 			el("td", strings.Join(methods, ", "), when(e.NeedsCertificate, el("small", "requires a client certificate"))))
 	}))
 }
@@ -111,8 +111,10 @@ func (s *clientSettings) preparation() node {
 			", so clients will reject it.",
 			when(c.RenewCommand() != "", " To add the name, run ", el("code", c.RenewCommand(), " --host ", s.Host))))
 	}
-	return group(warning, when(ca != nil || s.User != "", el("p.faint", ca,
+	return group(warning, el("p.faint", ca,
 		when(s.NeedsCertificate, "The client's own certificate and key are client.crt and client.key. "),
 		when(s.User != "", "Set ", el("code", passwordVariable), " to the user's password. "),
-		when(s.ClientID != "", "The user name is also the client ID, so each client disconnects the previous one."))))
+		"The session is persistent, so the broker keeps messages while the client is offline. ",
+		either(s.hasBoundID(), "The user name is also the client ID, so each client disconnects the previous one.",
+			"Give each device its own client ID.")))
 }

@@ -136,7 +136,7 @@ func isNotFound(err error) bool {
 	return ok && e.Kind == admin.NotFound
 }
 
-// addAccess adds the permissions, and the other connections of the user.
+// addAccess adds the permissions, the other connections of the user, and what operators have done.
 func (c *Console) addAccess(ctx context.Context, p *devicePage) {
 	if p.isConsumer() {
 		return
@@ -149,12 +149,30 @@ func (c *Console) addAccess(ctx context.Context, p *devicePage) {
 		// after an error, the page leaves them out
 		asking.Go(func() { p.Connections, _ = c.Admin.Cluster().ConnectionsOf(ctx, user, fewRows) })
 	}
+	asking.Go(func() { c.addActions(ctx, p) })
 	if p.isConnected() {
 		p.Permissions = c.Admin.Cluster().Permissions(ctx, p.Client)
 	} else {
 		p.Permissions = c.Admin.PossiblePermissions(cmp.Or(p.ID, p.Account.Name), p.Account.Name)
 	}
 	asking.Wait()
+}
+
+// addActions adds the actions on the device's client and user to its history. The first request
+// could not ask for them, because the address names only one of the two.
+func (c *Console) addActions(ctx context.Context, p *devicePage) {
+	q := admin.EventQuery{Client: p.ID, User: p.Account.Name, OnlyActions: true, Limit: eventRows}
+	// after an error, the page leaves them out
+	actions, _ := c.Admin.Cluster().Events(ctx, admin.ClusterEventQuery{EventQuery: q, Node: admin.AllNodes})
+
+	all := p.History.Events
+	for _, e := range actions.Events {
+		if !slices.ContainsFunc(all, func(other admin.Event) bool { return other.ID == e.ID && other.NodeID == e.NodeID }) {
+			all = append(all, e)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b admin.Event) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.ID, a.ID)) })
+	p.History.Events = all
 }
 
 // addTrouble adds what keeps the device from working.
@@ -168,7 +186,7 @@ func (c *Console) addTrouble(p *devicePage) {
 
 	isOutdated := func() bool { return p.connection() != nil && p.connection().Since.After(last.Latest()) }
 	if last != nil && last.IsRefusedConnect() && !isOutdated() && last.Subject().Cause != health.Banned {
-		p.Refusal, p.Remedy = last, c.loginRemedy(last.Subject(), nil)
+		p.Refusal, p.Remedy = last, c.loginRemedy(last.Subject())
 	}
 
 	overview, nodes := c.Admin.Cluster().Overview()

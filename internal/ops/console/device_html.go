@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
@@ -48,8 +49,23 @@ func (p *devicePage) actions(isOperator bool) node {
 		explain = either(p.Client != nil, explain, href("/why", "user", p.Account.Name))
 		ban = href("/bans/add", "kind", "user", "value", p.Account.Name)
 	}
-	return group(el("a.button", explain, "Why no messages?"), when(p.ID != "", el("a.button", href("/follow", "client", p.ID), "Trace")),
+	return group(when(!p.isConsumer(), el("a.button", href(p.topicsPath()), "Topics")),
+		el("a.button", explain, "Why no messages?"), when(p.ID != "", el("a.button", href("/follow", "client", p.ID), "Trace")),
 		when(isOperator && p.Ban == nil && !p.isConsumer(), el("a.button", ban, "Ban…")))
+}
+
+// topicsPath returns the page of the topics that the permissions reserve for the device or, without
+// such a rule, of the topics that contain its name.
+func (p *devicePage) topicsPath() string {
+	isOwn := func(level string) bool { return level != "" && (level == p.ID || level == p.Account.Name) }
+	for _, set := range p.Permissions.AnyOf {
+		for _, r := range set.Rules {
+			if r.Allow && r.Publish && slices.ContainsFunc(strings.Split(r.Filter, "/"), isOwn) {
+				return address("/topics", "filter", r.Filter)
+			}
+		}
+	}
+	return address("/topics", "search", either(p.ByUser, p.Account.Name, p.ID))
 }
 
 func (p *devicePage) notices(isOperator bool) node {
@@ -72,8 +88,8 @@ func (p *devicePage) banNotice(isOperator bool) node {
 	}
 	what := map[string]string{"client": "This client ID", "user": "This user", "address": "Its address"}[b.Kind]
 	return el("div.problem.ill",
-		el("div", el("p.statement", what, " is banned until ", timestampOr(b.Expires, "the ban is lifted")), sentence("p.faint", b.Reason)),
-		when(isOperator, el("div.actions", remedyButton(&action{"Lift the ban…", liftPath(b)}))))
+		el("div", el("p.title", what, " is banned until ", timestampOr(b.Expires, "the ban is lifted")), banNote(b)),
+		when(isOperator, el("div.actions", el("a.button", href(liftPath(b)), "Lift the ban…"))))
 }
 
 func (p *devicePage) refusalNotice(isOperator bool) node {
@@ -82,8 +98,8 @@ func (p *devicePage) refusalNotice(isOperator bool) node {
 		return nil
 	}
 	return el("div.problem",
-		el("div", el("p.statement", "An attempt to connect was refused ", recently(e.Latest()), ": ", e.Reason),
-			sentence("p.faint", readableFields(e.About)), remedy("p.faint", fillIn(e.Hint, e.User))),
+		el("div", el("p.title", "An attempt to connect was refused ", recently(e.Latest()), ": ", e.Reason),
+			sentence("p.faint", eventDetails(e)), remedy("p.faint", fillIn(e.Hint, e.User))),
 		when(isOperator, el("div.actions", each(p.Remedy, remedyButton))))
 }
 
@@ -157,5 +173,5 @@ func (p *devicePage) events() node {
 		all = href("/activity", "user", p.Account.Name, "repeats", "each")
 	}
 	return group(el("div.head", el("h2", "Recent events"), when(len(p.History.Events) > 0, el("a.aside", all, "List each event"))),
-		coverageNotice(p.History.Coverage), eventTable(p.History.Events, "No recent refusal or disconnect."))
+		coverageNotice(p.History.Coverage), eventTable(p.History.Events, "No recent refusal, disconnect or action of an operator."))
 }

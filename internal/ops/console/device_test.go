@@ -175,15 +175,13 @@ func TestPagesOfUsersInAState(t *testing.T) {
 // A problem links to its device, and offers the action that fits to those who may take it.
 func TestProblemsOfferTheirRemedy(t *testing.T) {
 	for _, c := range []struct{ name, password, remedy, path string }{
-		{"stored", wrongPassword, "Set a new password…", "/users/set?username=stored"},
+		{"stored", wrongPassword, "Set a new password…", "/users/set?username=stored&keep=604800"},
 		{"unknown", wrongPassword, "Add this user…", "/users/set?username=unknown"},
-		{"banned", "right", "Lift the ban…", "/bans/lift?kind=user&value=banned"},
 	} {
 		testutil.Simulate(t, c.name, func(t *testing.T) {
 			const id = `"<b>meter&`
 			b := openSecured(t, true)
 			b.addUser("stored")
-			b.ban("user", "banned")
 			for range 10 {
 				b.refuse(id, c.name, c.password)
 			}
@@ -197,6 +195,7 @@ func TestProblemsOfferTheirRemedy(t *testing.T) {
 					t.Errorf("the remedy leads to %s, want %s", path, c.path)
 				}
 			}
+			b.expect("/users/set?username=stored&keep=604800", `<option value="604800" selected>`)
 
 			b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
 			for _, path := range []string{"/", device} {
@@ -204,6 +203,20 @@ func TestProblemsOfferTheirRemedy(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeviceLinksToItsTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for b, want := range map[*browser]string{
+			openSecured(t, false): "/topics?filter=devices%2Fpump%2F%23", open(t, false): "/topics?search=pump-7",
+		} {
+			b.node.Connect("pump-7", asUser("pump"))
+			_, actions, _ := strings.Cut(b.expect("/client?id=pump-7"), `class="head device"`)
+			if got := b.linkTo(actions, "Topics"); got != want {
+				t.Errorf("the link leads to %s, want %s", got, want)
+			}
+		}
+	})
 }
 
 func TestActivityHasNoInternalWords(t *testing.T) {

@@ -13,8 +13,8 @@ func (p *overviewPage) render(isOperator bool) content {
 		summary = group(p.figures(), p.nodes(), problems)
 	}
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		p.headline(), summary, p.welcome(), p.history(),
-		el("div.columns", el("section", p.devices()), el("section", el("h2", "Busiest topics", p.onThisNode()), p.topTopics())),
+		p.headline(), summary, p.trouble(), p.welcome(), p.history(),
+		el("div.columns", el("section", p.busiest()), el("section", el("h2", "Busiest topics", p.onThisNode()), p.topTopics())),
 		el("p.foot", "Version ", p.Version, ", running for ", ago(p.Started), ". ", capital(p.Durability), "."),
 	)}
 }
@@ -42,13 +42,15 @@ func (p *overviewPage) figures() node {
 	case l.Behind > 0:
 		behind = termtext.Plural(l.Behind, "subscriber") + " behind"
 	}
+	// A banned device that keeps trying is counted, but is no cause for alarm.
+	isRefusing := r.Refused > 0 && len(p.Refusals)+len(p.Problems) > 0
 	return el("dl.numbers",
 		figure("Devices online", el("a", href("/clients", "state", "connected"), count(l.Devices())),
 			el("a", href("/clients", "state", "offline"), count(p.OfflineDevices), " offline with a session")),
 		figure("Messages in", perSecond(r.Received), size(r.ReceivedBytes), "/s"),
 		figure("Messages out", perSecond(r.Sent), size(r.SentBytes), "/s"),
 		figure("Largest lag", el("a", lagging, count(l.LargestLag())), behind),
-		alarmingFigure(r.Refused+r.PublishesRefused+r.Dropped > 0, "Connects refused",
+		alarmingFigure(isRefusing || r.PublishesRefused+r.Dropped > 0, "Connects refused",
 			el("a", href("/activity", "what", "refused"), perSecond(r.Refused)),
 			when(r.PublishesRefused > 0, el("p", "publishes refused: ", rate(r.PublishesRefused), "/s")),
 			when(r.Dropped > 0, el("p", "messages dropped: ", rate(r.Dropped), "/s")),
@@ -92,18 +94,19 @@ func (p *overviewPage) onThisNode() node {
 	return when(p.Cluster != nil && p.Cluster.Nodes > 1, el("span.scope", " on ", p.Node))
 }
 
-// devices lists the devices that the broker does not serve well or, if there are none, the busiest.
-func (p *overviewPage) devices() node {
-	heading := func(title, allNodes string) node {
-		return el("div.head", el("h2", title, p.onThisNode()), when(p.Cluster != nil, el("a.aside", href(allNodes), "All nodes")))
-	}
-	if len(p.Refusals)+len(p.Slowest) > 0 {
-		allNodes := either(len(p.Refusals) > 0, "/activity?what=refused", "/clients?state=connected&sort=lag")
-		return group(heading("Refused or behind", allNodes),
-			table("table.list.stacked.trouble", headings("Device", "Cause"),
-				group(each(p.Refusals, refusalRow), each(p.Slowest, laggingRow))))
-	}
+// localHeading is for a list of this node's devices. allNodes is the page that covers the cluster.
+func (p *overviewPage) localHeading(title, allNodes string) node {
+	return el("div.head", el("h2", title, p.onThisNode()), when(p.Cluster != nil, el("a.aside", href(allNodes), "All nodes")))
+}
 
+// trouble lists the devices that the broker does not serve well.
+func (p *overviewPage) trouble() node {
+	allNodes := either(len(p.Refusals) > 0, "/activity?what=refused", "/clients?state=connected&sort=lag")
+	return when(len(p.Refusals)+len(p.Slowest) > 0, el("section", p.localHeading("Refused or behind", allNodes),
+		table("table.list.stacked.trouble", headings("Device", "Cause"), group(each(p.Refusals, refusalRow), each(p.Slowest, laggingRow)))))
+}
+
+func (p *overviewPage) busiest() node {
 	list := el("p.card.empty", "No device is receiving messages.")
 	if len(p.Busiest) > 0 {
 		list = table("table.list.compact", group(headings("Device"), numberHeadings("In", "Out")),
@@ -111,7 +114,7 @@ func (p *overviewPage) devices() node {
 				return el("tr", el("td", clientLink(c.ID)), el("td.n", rate(c.Received), "/s"), el("td.n", rate(c.Sent), "/s"))
 			}))
 	}
-	return group(heading("Busiest subscribers", "/clients?state=connected&sort=sent"), list)
+	return group(p.localHeading("Busiest subscribers", "/clients?state=connected&sort=sent"), list)
 }
 
 func refusalRow(r *admin.Refusal) node {

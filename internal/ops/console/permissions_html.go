@@ -33,6 +33,13 @@ func ruleTable(s *admin.RuleSet, hasAuthorizer bool) node {
 		group(each(s.Rules, ruleRow), last))
 }
 
+func ruleTopic(r *admin.Rule) node {
+	if r.Filter == "" {
+		return group("Every topic")
+	}
+	return either(r.Allow, topicLink(r.Filter), el("span.name", r.Filter))
+}
+
 func ruleRow(r *admin.Rule) node {
 	var actions string
 	switch {
@@ -46,7 +53,7 @@ func ruleRow(r *admin.Rule) node {
 
 	source := either(filepath.IsAbs(r.Source), filepath.Base(r.Source), r.Source)
 	return el("tr",
-		el("td", either(r.Filter != "", el("span.name", r.Filter), group("Every topic")), when(r.Exact, " ", tag("only this filter"))),
+		el("td", ruleTopic(r), when(r.Exact, " ", tag("only this filter"))),
 		el("td", el(either(r.Allow, "span", "span.denied"), actions)),
 		el("td.faint", attr("title", r.Source), source))
 }

@@ -16,9 +16,14 @@ import (
 // problem is a problem of one or several nodes, with what an operator can do about it here.
 type problem struct {
 	admin.Problem
-	Nodes   []*admin.Node // empty on a standalone broker
-	Remedy  []action      // for operators
-	Details []action      // for every role
+	Nodes []*admin.Node // empty on a standalone broker
+	Ban   *admin.Ban    // of the refused client, if it has one
+
+	// Remedy is highlighted, so it must be safe without a second thought: it may not delete anything,
+	// cut off a working device, or undo an operator's decision. All else belongs in Actions.
+	Remedy  []action // for operators
+	Actions []action // for operators
+	Details []action // for every role
 }
 
 // collectProblems returns the problems of this node, and those that the others have announced.
@@ -51,21 +56,24 @@ func (c *Console) withActions(p admin.Problem) problem {
 	isClient := s.Kind == health.ClientSubject
 	switch {
 	case p.Is(health.ConnectsRefused):
-		out.Remedy = c.loginRemedy(s, c.Admin.FindBan(either(isClient, s.Name, ""), s.User, netip.Addr{}))
+		out.Ban = c.Admin.FindBan(either(isClient, s.Name, ""), s.User, netip.Addr{})
+		if out.Ban == nil {
+			out.Remedy = c.loginRemedy(s)
+		}
 	case isClient && (p.Is(health.PublishesRefused) || p.Is(health.SubscriptionsRefused)):
 		out.Details = []action{{"Permissions", clientPath(s.Name) + "#permissions"}}
 	case isClient && (p.Is(health.Flapping) || p.Is(health.ShortConnections)):
-		out.Remedy = []action{{"Ban…", address("/bans/add", "client", s.Name)}}
+		out.Actions = []action{{"Ban…", address("/bans/add", "client", s.Name)}}
 	case p.Is(health.BridgeRemoved) && isClient:
-		out.Remedy = []action{{"Delete session…", address("/client/delete", "id", s.Name)}}
+		out.Actions = []action{{"Delete session…", address("/client/delete", "id", s.Name)}}
 	case p.Is(health.BridgeMessagesSetAside) && s.Name != "":
-		out.Remedy = []action{discardAction(s.Name)}
+		out.Actions = []action{discardAction(s.Name)}
 	case p.Is(health.MessagesDropped):
 		out.Details = []action{{"Slow clients", "/clients?state=connected&sort=lag"}}
 	case p.Is(health.StoreFull) || p.Is(health.DiskNearlyFull):
 		out.Details = []action{{"Largest backlogs", "/clients?sort=" + admin.ByBacklog}}
 	case isClient && !store.KindOf(s.Name).IsConsumer(): // its messages wait
-		out.Remedy = []action{c.releaseAction(s.Name)}
+		out.Actions = []action{c.releaseAction(s.Name)}
 	}
 
 	if link := p.Link; link != "" && link != subjectPath(s) && s.Kind != health.BridgeSubject {
@@ -82,18 +90,16 @@ func (c *Console) releaseAction(id string) action {
 	return action{"Disconnect…", address("/client/disconnect", "id", id)}
 }
 
-// loginRemedy returns the action that would let a refused client in. ban may be nil.
-func (c *Console) loginRemedy(refused health.Subject, ban *admin.Ban) []action {
-	account, set := c.Admin.Account(refused.User), address("/users/set", "username", refused.User)
-	switch {
-	case ban != nil:
-		return []action{{"Lift the ban…", liftPath(ban)}}
-	case refused.Cause != health.WrongCredentials || !account.MaySet:
+// loginRemedy returns the action that would let a refused client in, if that is safe.
+func (c *Console) loginRemedy(refused health.Subject) []action {
+	switch account := c.Admin.Account(refused.User); {
+	case refused.Cause != health.WrongCredentials || !account.MaySet || !account.Deleted.IsZero():
 		return nil
 	case account.Stored != nil:
-		return []action{{"Set a new password…", set}}
+		// Anyone can claim the name, so the device that has the right password must keep working.
+		return []action{{"Set a new password…", address("/users/set", "username", refused.User, "keep", keepOldForWeek)}}
 	}
-	return []action{{"Add this user…", set}}
+	return []action{{"Add this user…", address("/users/set", "username", refused.User)}}
 }
 
 // titleOf returns the name of the page at an address.
@@ -147,11 +153,13 @@ func (p *problem) statement() node {
 
 func (p *problem) render(isOperator bool) node {
 	return el(either(p.Critical, "div.problem.ill", "div.problem"), attr("data-problem", p.Name),
-		el("div", el("p.statement", p.statement()), serverResponse(p.Response, isOperator),
+		el("div", el("p.title", cmp.Or(problemTitles[p.Name], p.Name)), // a newer node may know more kinds
+			el("p.statement", p.statement()), banNote(p.Ban), serverResponse(p.Response, isOperator),
 			el("p.faint", when(len(p.Nodes) > 0, el("span.origin", "On ", p.nodeNames(), ". ")),
 				when(p.Hint != "", remedy("span", fillIn(strings.TrimSuffix(p.Hint, "."), p.Subject.User)), ". "),
 				el("a", href("/docs/reference/problems.md#health-problems"), attr("title", p.Name), "Help"))),
-		el("div.actions", when(isOperator, each(p.Remedy, remedyButton)), each(p.Details, (*action).render)))
+		el("div.actions", when(isOperator, each(p.Remedy, remedyButton), each(p.Actions, (*action).render)),
+			each(p.Details, (*action).render)))
 }
 
 // nodeNames links to the consoles of the other nodes, which have the details of their problems.

@@ -48,6 +48,8 @@ func (c *Console) users(r *http.Request) (_ page, err error) {
 type setUserPage struct {
 	Name, Revision string
 	Exists         bool
+	Deleted        time.Time // when a user of this name was deleted, if it was
+	KeepOld        string    // the value of keepOldDurations that is selected at first
 }
 
 func (c *Console) confirmSetUser(r *http.Request) (page, error) {
@@ -61,7 +63,9 @@ func (c *Console) confirmSetUser(r *http.Request) (page, error) {
 		return nil, err
 	}
 	found, err := c.Admin.CountUsersInUse([]string{name})
-	return &setUserPage{Name: name, Revision: revision, Exists: found.InUse > 0}, err
+	return &setUserPage{
+		Name: name, Revision: revision, Exists: found.InUse > 0, Deleted: c.Admin.Account(name).Deleted, KeepOld: r.FormValue("keep"),
+	}, err
 }
 
 // passwordPage shows a generated password.

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -87,8 +89,10 @@ func describePresence(p *admin.Presence) node {
 	return nil
 }
 
+const keepOldForWeek = "604800"
+
 var keepOldDurations = []option{
-	{"0", "at once"}, {"3600", "in 1 hour"}, {"86400", "in 1 day"}, {"604800", "in 1 week"}, {"2592000", "in 30 days"},
+	{"0", "at once"}, {"3600", "in 1 hour"}, {"86400", "in 1 day"}, {keepOldForWeek, "in 1 week"}, {"2592000", "in 30 days"},
 }
 
 func (p *setUserPage) render(bool) content {
@@ -97,10 +101,12 @@ func (p *setUserPage) render(bool) content {
 		postTo(address("/users/set", "username", p.Name, "revision", p.Revision, "add", either(p.Exists, "", "true"))),
 		el("h1", title), el("p.name.subject", p.Name),
 		when(p.Exists, el("p", "The user already exists. Clients that use the old password are disconnected when it ends.")),
+		when(!p.Deleted.IsZero(), el("p.banner.look", "This user was deleted ", recently(p.Deleted),
+			". With its former password, the device that was locked out can connect again.")),
 		el("div.bar",
 			el("label", "Password ", el("input", attr("name", "password"), attr("type", "password"),
 				attr("autocomplete", "new-password"), attr("placeholder", "Leave empty to generate one"))),
-			when(p.Exists, dropDown("The old password ends", "keep", "0", keepOldDurations))),
+			when(p.Exists, dropDown("The old password ends", "keep", cmp.Or(p.KeepOld, "0"), keepOldDurations))),
 		el("div.confirm", el("a.button", href(usersPath), "Go back"),
 			either(p.Exists, el("button.danger", "Rotate password"), el("button", "Add user"))),
 	)}
@@ -110,6 +116,7 @@ func (p *passwordPage) render(isOperator bool) content {
 	return content{title: "New password", menu: usersPath, body: el("section.health.question",
 		el("h1", "Copy the password now"),
 		el("p", notes["user-"+p.Result], " The broker stores only a hash, so it cannot show the password again."),
+		when(p.Note != "", el("p.banner.look", p.Note)),
 		el("dl.facts.credentials", fact("User", el("span.name", p.Username)),
 			fact("Password", el("span#password.name", p.Password), " ", copyButton("password", "the password"))),
 		el("div.confirm", el("a.button", href(usersPath), "Back to the users"),

@@ -63,6 +63,7 @@ func (c *bansAdd) Execute(ctx context.Context, e *Env) error {
 		return err
 	}
 	b, purged := &added.value, ""
+	defer e.notes(b.Notes)
 	if p := b.Purged; p != nil {
 		purged = fmt.Sprintf("; discarded its wills, cleared %s and canceled %s",
 			termtext.Plural(p.Retained, "retained message"), termtext.Plural(p.Delayed, "delayed message"))

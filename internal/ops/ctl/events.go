@@ -38,10 +38,11 @@ func (*eventsList) Help() string {
 func eventView() view[admin.Event] {
 	return view[admin.Event]{"TIME EVENT CLIENT USER ADDRESS COUNT DETAILS", func(v *admin.Event) []string {
 		by := when(v.By != "", "closed by the "+v.By)
-		if v.By == "network" { // the reason says which side closed the socket
+		if v.By == admin.ByNetwork { // the reason says which side closed the socket
 			by = "without DISCONNECT"
 		}
-		details := join("; ", v.About, v.Reason, v.Code, by, v.Hint)
+		remarks := when(v.ByOperator, admin.FormatFields(v.Fields)) // otherwise About has them
+		details := join("; ", v.About, v.Reason, remarks, v.Code, by, v.Hint)
 		return []string{timestamp(&v.Time), v.What, v.Client, v.User, v.Address, number(v.Count), details}
 	}, "No events match."}.withNodes(func(v *admin.Event) string { return nodeLabel(v.NodeID, v.NodeName) })
 }

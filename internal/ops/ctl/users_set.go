@@ -47,7 +47,7 @@ func (c *usersAdd) Execute(ctx context.Context, e *Env) error {
 	if len(names) == 1 && t.counts["exists"] == 1 {
 		e.note("%q keeps its password", names[0])
 	}
-	t.notePrecedence(e)
+	t.printNotes(e)
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (c *usersSet) Execute(ctx context.Context, e *Env) error {
 	if t.counts["unchanged"] > 0 && keepOld > 0 {
 		e.note("note: old passwords keep their time; rocketmqtt users end-old ends them now")
 	}
-	t.notePrecedence(e)
+	t.printNotes(e)
 	return nil
 }
 
@@ -150,10 +150,16 @@ type userTally struct {
 	counts                map[string]int // by result
 	shadowed, overriding  []string
 	shadowedBy, overrides string // for the first of those names
+	wasDeleted            []string
+	note                  string
 }
 
 func (t *userTally) add(r *admin.UserResult) {
 	t.counts[r.Result]++
+	t.note = cmp.Or(t.note, r.Note)
+	if r.WasDeleted {
+		t.wasDeleted = append(t.wasDeleted, r.Username)
+	}
 	if r.ShadowedBy != "" {
 		t.shadowed, t.shadowedBy = append(t.shadowed, r.Username), cmp.Or(t.shadowedBy, r.ShadowedBy)
 	}
@@ -162,8 +168,15 @@ func (t *userTally) add(r *admin.UserResult) {
 	}
 }
 
-// notePrecedence says who decides about the names that a password file has too.
-func (t *userTally) notePrecedence(e *Env) {
+// printNotes says what the counts do not, such as who decides about the names that a password file
+// has too.
+func (t *userTally) printNotes(e *Env) {
+	if len(t.wasDeleted) > 0 {
+		e.note("warning: added again after a deletion: %s; if that was a mistake, run rocketmqtt users delete", admin.SummarizeUsers(t.wasDeleted))
+	}
+	if t.note != "" {
+		e.notes([]string{t.note})
+	}
 	if len(t.shadowed) > 0 {
 		e.note("warning: %s decides about %s, and its password stays valid", t.shadowedBy, admin.SummarizeUsers(t.shadowed))
 	}

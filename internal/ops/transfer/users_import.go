@@ -65,6 +65,8 @@ type UsersOptions struct {
 	ShadowOf func(name string) string
 	// OverriddenBy, if not nil, describes the method that a stored user precedes, or returns "".
 	OverriddenBy func(name string) string
+	// Changed, if not nil, is called for each user that was created or got another password.
+	Changed func(name string)
 	// Progress is called when the file has been checked, and then about once per second. An error
 	// ends the import.
 	Progress func(UsersReport) error
@@ -189,6 +191,9 @@ func (im *usersImporter) count(u *userfile.User, outcome users.Outcome) {
 	case users.Skipped:
 		r.Revoked.add(u.Name)
 		return
+	}
+	if im.Changed != nil && outcome != users.Unchanged {
+		im.Changed(u.Name)
 	}
 	if im.OverriddenBy != nil {
 		if method := im.OverriddenBy(u.Name); method != "" {

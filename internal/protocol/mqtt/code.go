@@ -61,6 +61,9 @@ type Error struct {
 	// LogFields are slog key-value pairs, such as topic, size, limit and hint. They are not sent to
 	// the peer.
 	LogFields []any
+	// Intended marks a refusal that an operator has asked for, by banning the client or by revoking
+	// its credentials. It is recorded like any other, but is not a problem of the broker.
+	Intended bool
 }
 
 // Error returns e.Reason.

@@ -1,0 +1,78 @@
+package console
+
+import "github.com/rocketmqtt/rocketmqtt/internal/base/health"
+
+// problemTitles says what each kind of problem means for the operator, by the kind's name. The text
+// of a problem then gives the evidence.
+var problemTitles = map[string]string{
+	health.NotReady.Name:             "A node is not ready",
+	health.NotAcceptingClients.Name:  "New clients are turned away",
+	health.NodeImpaired.Name:         "A node has stopped serving clients",
+	health.NodeStuck.Name:            "A node is not responding",
+	health.ConnectionsNearLimit.Name: "The connection limit is near",
+	health.AcceptErrors.Name:         "Connections could not be accepted",
+	health.MemoryShort.Name:          "Memory is running short",
+	health.AddressUnavailable.Name:   "A listener is waiting for its address",
+	health.OpenFileLimitLow.Name:     "The open file limit allows only a few clients",
+
+	health.StoreFailed.Name:    "Messages cannot be stored",
+	health.StoreFull.Name:      "The disk is full",
+	health.DiskNearlyFull.Name: "The disk is filling up",
+	health.SlowDisk.Name:       "The disk is slow",
+	health.DataDamaged.Name:    "Stored data was damaged",
+	health.MessagesMissed.Name: "Clients have missed messages",
+
+	health.RocketMQUnavailable.Name:        "RocketMQ is unavailable",
+	health.RocketMQNameServersDown.Name:    "RocketMQ's name servers are down",
+	health.RocketMQHasNoBroker.Name:        "RocketMQ has no broker",
+	health.RocketMQBrokerFailed.Name:       "A RocketMQ broker has failed",
+	health.RocketMQBrokerUnreachable.Name:  "A RocketMQ broker cannot be reached",
+	health.RocketMQBrokerUnavailable.Name:  "A RocketMQ broker is unavailable",
+	health.RocketMQBrokerDrained.Name:      "A read-only RocketMQ broker is still needed",
+	health.RocketMQDiskFull.Name:           "The disk of a RocketMQ broker is full",
+	health.RocketMQLessDurable.Name:        "RocketMQ is storing messages less safely",
+	health.RocketMQLogWentBack.Name:        "RocketMQ has lost messages",
+	health.RocketMQMessagesExpired.Name:    "RocketMQ has deleted unread messages",
+	health.RocketMQMessagesUnreadable.Name: "Messages in RocketMQ are unreadable",
+	health.RocketMQMessagesStranded.Name:   "Messages are stranded in RocketMQ",
+	health.RocketMQClockSkewed.Name:        "The clocks disagree",
+	health.RocketMQPermissionMissing.Name:  "RocketMQ denies a request",
+	health.RocketMQAccountRejected.Name:    "RocketMQ rejects the account",
+	health.RocketMQTopicNotNormal.Name:     "A RocketMQ topic has the wrong message type",
+	health.SystemLogLagging.Name:           "A node is falling behind the cluster",
+
+	health.FileNotReloaded.Name:          "A changed file is not in effect",
+	health.ConfigurationNotReloaded.Name: "The changed configuration is not in effect",
+	health.RestartRequired.Name:          "Changed settings need a restart",
+	health.SettingsDiffer.Name:           "The nodes have different settings",
+	health.InsecureConfiguration.Name:    "A setting is insecure",
+	health.TokenKeysUnavailable.Name:     "The keys for tokens cannot be fetched",
+	health.CertificateExpiring.Name:      "A certificate expires soon",
+	health.CertificateExpired.Name:       "A certificate has expired",
+	health.CertificateNotYetValid.Name:   "A certificate is not valid yet",
+
+	health.BridgeDown.Name:                "A bridge or webhook is down",
+	health.BridgeStalled.Name:             "A bridge is not making progress",
+	health.BridgeLagging.Name:             "A bridge or webhook is falling behind",
+	health.BridgeRemoved.Name:             "A removed bridge or webhook still collects messages",
+	health.BridgeBlocked.Name:             "A bridge cannot store what it receives",
+	health.BridgeMessagesSetAside.Name:    "Some messages cannot be forwarded",
+	health.BridgeSubscriptionRefused.Name: "A bridge may not subscribe",
+	health.BridgeDroppedMessages.Name:     "A bridge has dropped messages",
+	health.WebhookRejectsMessages.Name:    "A webhook's server rejects every message",
+
+	health.UsersUnavailable.Name: "Stored users cannot log in",
+	health.UsersStale.Name:       "The list of users may be out of date",
+	health.UsersNotSaved.Name:    "Changes of users are not saved",
+	health.UsersNotAccepted.Name: "No listener accepts the stored users",
+
+	health.ConnectsRefused.Name:      "Clients cannot connect",
+	health.PublishesRefused.Name:     "Clients cannot publish",
+	health.SubscriptionsRefused.Name: "Clients cannot subscribe",
+	health.Flapping.Name:             "A client cannot stay connected",
+	health.ShortConnections.Name:     "Connections keep breaking",
+	health.SubscriberStalled.Name:    "A subscriber has stopped taking messages",
+	health.GrowingLag.Name:           "A subscriber is falling behind",
+	health.MessagesWaiting.Name:      "Messages are delayed",
+	health.MessagesDropped.Name:      "Messages are being dropped",
+}
