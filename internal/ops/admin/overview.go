@@ -27,6 +27,8 @@ type Overview struct {
 	Lag            int64 `json:"lag" doc:"The largest lag among the clients and groups that are catching up, in log records, including records of other topics."`
 	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged yet."`
 
+	ConsumerLag int64 `json:"consumerLag,omitempty" doc:"The largest lag of a bridge or webhook. Unlike lag, it includes the messages that one has read but not passed on."`
+
 	RequestsWaiting int64 `json:"requestsWaiting" doc:"Calls to POST /request that are waiting on this node."`
 	RequestsRefused int64 `json:"requestsRefused" doc:"Calls to POST /request since startup that failed for lack of memory or file descriptors."`
 	ReceiptsDropped int64 `json:"receiptsDropped" doc:"Receipts since startup that the store refused or was too slow for."`
@@ -105,7 +107,7 @@ func (a *Admin) overviewOf(now, before sample) Overview {
 	o.load = loadOf(&now, &before)
 	l := &o.load
 	o.Clients, o.Subscriptions, o.Rates = l.Clients, l.Subscriptions, l.Rates
-	o.Behind, o.Lag, o.Unacknowledged = l.Behind, l.Lag, l.Unacknowledged
+	o.Behind, o.Lag, o.ConsumerLag, o.Unacknowledged = l.Behind, l.Lag, l.ConsumerLag, l.Unacknowledged
 	o.Sessions, o.Offline, o.Retained = s.Value("sessions_stored"), s.Value("sessions_offline"), s.RetainedMessages()
 	c := a.replies.stats()
 	o.RequestsWaiting, o.RequestsRefused, o.ReceiptsDropped = c.RequestsWaiting.Load(), c.RequestsRefused.Load(), c.ReceiptsDropped.Load()

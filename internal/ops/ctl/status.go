@@ -65,7 +65,11 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	d.addf("Messages", "in %s/s, out %s/s, refused %s/s, dropped %s/s",
 		perSecond(r.Received), perSecond(r.Sent), perSecond(r.PublishesRefused), perSecond(r.Dropped))
 	d.addf("Connections", "accepted %s/s, refused %s/s", perSecond(r.Connects), perSecond(r.Refused))
-	d.addf("Delivery", "%s catching up, largest lag %s, %s unacknowledged", number(o.Behind), number(o.Lag), number(o.Unacknowledged))
+	lag := number(o.Lag)
+	if o.ConsumerLag > o.Lag {
+		lag = number(o.ConsumerLag) + " (a bridge or webhook)"
+	}
+	d.addf("Delivery", "%s catching up, largest lag %s, %s unacknowledged", number(o.Behind), lag, number(o.Unacknowledged))
 	if err := e.describe(found, d); err != nil || e.JSON || o.Cluster == nil {
 		return cmp.Or(err, result)
 	}

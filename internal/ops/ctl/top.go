@@ -93,14 +93,14 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client, node string) 
 func (f *topStats) headline() string {
 	o := &f.Overview
 	nodes, remark := termtext.Plural(len(f.Nodes), "node"), when(len(f.Nodes) > 1, "(totals for "+o.Node+" only)")
-	load := admin.Load{Clients: o.Clients, Rates: o.Rates, Lag: o.Lag, Unacknowledged: o.Unacknowledged}
+	load := admin.Load{Clients: o.Clients, Rates: o.Rates, Lag: o.Lag, ConsumerLag: o.ConsumerLag, Unacknowledged: o.Unacknowledged}
 	if t := o.Cluster; t != nil && f.allNodes {
 		nodes, load = t.Summary(), t.Load
 		remark = when(len(t.Omitted) > 0, "(totals omit "+t.OmittedLabels()+")")
 	}
 
 	figures := fmt.Sprintf("%s clients  in %s/s  out %s/s  lag %s  unacked %s", number(load.Clients),
-		perSecond(load.Rates.Received), perSecond(load.Rates.Sent), number(load.Lag), number(load.Unacknowledged))
+		perSecond(load.Rates.Received), perSecond(load.Rates.Sent), number(load.LargestLag()), number(load.Unacknowledged))
 	dropped := when(load.Rates.Dropped > 0, "dropped "+perSecond(load.Rates.Dropped)+"/s")
 	return join("  ", nodes, figures, dropped, termtext.Escape(remark))
 }
