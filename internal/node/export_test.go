@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -20,6 +21,7 @@ var (
 
 func (n *Node) Admin() *admin.Admin        { return n.console.admin }
 func (n *Node) Users() *users.List         { return n.users }
+func (n *Node) Problems() *health.Tracker  { return n.problems }
 func (n *Node) Server() *server.Server     { return n.server }
 func (n *Node) Sessions() *session.Manager { return n.sessions }
 

@@ -3,6 +3,8 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -10,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -66,6 +69,7 @@ func (n *Node) openLists() error {
 				"hint", "repeat the last change; if you edited the file, its last line lacked a line feed")
 		}
 	}
+	n.checkLists() // a file that was moved aside outlasts a restart
 	return nil
 }
 
@@ -122,13 +126,49 @@ func (n *Node) repairList(l storedList, path string) error {
 	return n.embedded.Writer(space.Report)(file.Size, func() error { return l.repair(path, data) })
 }
 
-// checkLists rewrites the journals that have been deleted or shortened while the node is running.
+// checkLists rewrites the journals that have been deleted or shortened while the node is running,
+// and reports the files that an operator has put in their place.
+//
+// Such a file is not loaded, because that would undo every change that it lacks. It stays where it
+// is, so that a restart applies it, until the list has to be written and moves it aside.
 func (n *Node) checkLists() {
-	for _, l := range storedLists() {
-		if damage := l.of(n).CheckJournal(); isListDamage(damage) {
-			_ = n.rewriteList(l, damage) // the next call tries again
-		}
+	if !n.cfg.Store.Persistence {
+		return
 	}
+	for _, l := range storedLists() {
+		found := l.of(n).CheckJournal()
+		if isListDamage(found) {
+			_ = n.rewriteList(l, found) // the next call tries again
+		}
+
+		path := filepath.Join(n.cfg.Store.DataDir, l.file)
+		// A file that root has copied may be unreadable.
+		isReplaced := errors.Is(found, replica.ErrReplaced) || (errors.Is(found, fs.ErrPermission) && isVisible(path))
+		n.reportIgnoredFile(l, path, isReplaced,
+			"to apply it, make sure that the broker's user owns it, and restart the node; otherwise delete it")
+
+		aside := path + replica.IgnoredSuffix
+		n.reportIgnoredFile(l, aside, isVisible(aside), fmt.Sprintf(
+			"to apply it, stop the node, rename it to %s, start the node, and repeat the later changes; otherwise delete it", l.file))
+	}
+}
+
+func isVisible(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// reportIgnoredFile raises or clears the problem of a file that the list does not use.
+func (n *Node) reportIgnoredFile(l storedList, path string, isIgnored bool, hint string) {
+	if !isIgnored {
+		n.problems.Clear(health.FileNotReloaded, path)
+		return
+	}
+	if !n.problems.IsRaised(health.FileNotReloaded, path) {
+		n.log.Warn("ignoring a list's file that was changed while the node was running", "file", path, "hint", hint)
+	}
+	text := fmt.Sprintf("the file of the %s was changed while the node was running, and %s is not in effect", l.name, path)
+	n.problems.Raise(path, health.FileNotReloaded.New(text).WithHint(hint))
 }
 
 // rewriteList replaces a damaged journal. That loses nothing, because the list is in memory.

@@ -144,6 +144,7 @@ func (n *Node) sweepLists() {
 func (n *Node) reload(next *config.Config) {
 	var args []any
 	n.problems.Forget(health.FileNotReloaded) // the paths may have changed
+	n.checkLists()
 	if renewed := n.reloadFiles(next); renewed != "" {
 		args = append(args, "renewed", renewed)
 	}

@@ -13,6 +13,10 @@ import (
 // newSuffix marks the file that is about to replace a journal.
 const newSuffix = ".new"
 
+// IgnoredSuffix marks a file that somebody put in the place of an open journal, and that the list
+// has moved aside instead of overwriting it. A later such file replaces it.
+const IgnoredSuffix = ".ignored"
+
 // journal writes the file that scan.go describes. The file exists only if it has entries.
 type journal struct {
 	path   string
@@ -35,8 +39,9 @@ func (l *layout) write(w io.Writer, lines iter.Seq[string]) error {
 // isUntouched reports whether the file still has the size and the header that j expects. Otherwise
 // it has to be replaced before anything can be appended.
 func (j *journal) isUntouched() bool {
-	if j.end() == 0 {
-		return true
+	if j.end() == 0 { // a list without entries needs no file, but somebody may have added one
+		info, err := os.Stat(j.path)
+		return err != nil || !info.Mode().IsRegular() || info.Size() == j.torn
 	}
 	f, err := os.Open(j.path)
 	if err != nil {
@@ -53,7 +58,7 @@ func (j *journal) isUntouched() bool {
 
 func (j *journal) append(lines iter.Seq[string], sync bool) error {
 	if j.end() == 0 {
-		return j.replace(lines)
+		return j.replace(lines, j.moveForeignFile)
 	}
 	f, err := os.OpenFile(j.path, os.O_WRONLY, 0)
 	if err != nil {
@@ -119,18 +124,34 @@ func (j *journal) sync() error {
 
 // Rewrite atomically replaces a journal that is not open.
 func (f Format) Rewrite(path string, lines iter.Seq[string]) error {
-	return (&journal{path: path, format: f}).replace(lines)
+	return (&journal{path: path, format: f}).replace(lines, func() error { return nil })
+}
+
+// moveForeignFile moves the file aside if it is not what j has written. An operator may have copied
+// it there in order to revoke a user, and it may be the only copy.
+func (j *journal) moveForeignFile() error {
+	info, err := os.Stat(j.path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || j.isUntouched() {
+		return nil //nolint:nilerr // there is nothing to keep
+	}
+	return os.Rename(j.path, j.path+IgnoredSuffix)
 }
 
 // replace rewrites the file. It reads the first of the lines twice.
-func (j *journal) replace(lines iter.Seq[string]) error {
+//
+// keepOld can save the old file. It is called only once the new one is written, so a full disk
+// leaves the old file in its place.
+func (j *journal) replace(lines iter.Seq[string], keepOld func() error) error {
 	next := &journal{path: j.path + newSuffix, format: j.format}
 	for first := range lines {
 		next.header = j.format.Header(first, seal{}.encode()) + "\n"
 		break
 	}
 	if next.header == "" {
-		err := Remove(j.path)
+		err := keepOld()
+		if err == nil {
+			err = Remove(j.path)
+		}
 		if err == nil {
 			j.layout = layout{}
 		}
@@ -138,6 +159,9 @@ func (j *journal) replace(lines iter.Seq[string]) error {
 	}
 
 	err := next.create(lines)
+	if err == nil {
+		err = keepOld()
+	}
 	if err == nil {
 		err = os.Rename(next.path, j.path)
 	}

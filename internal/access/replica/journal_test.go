@@ -196,6 +196,38 @@ func TestChangeAfterTheFileIsLost(t *testing.T) {
 	})
 }
 
+func TestCopiedFileIsKept(t *testing.T) {
+	for _, start := range []string{"older", "empty"} {
+		t.Run(start, func(t *testing.T) {
+			forBothLists(t, func(t *testing.T, f *fixture) {
+				f.write(f.older)
+				if start == "empty" {
+					testutil.Must(t, replica.Remove(f.path))
+				}
+				testutil.Must(t, errors.Join(f.open(), f.CheckJournal()))
+				f.write(f.intact)
+				if err := f.CheckJournal(); !errors.Is(err, replica.ErrReplaced) {
+					t.Errorf("got %v", err)
+				}
+
+				testutil.Must(t, errors.Join(f.admit("c"), f.lockOut("c"), f.Sweep(), f.CheckJournal()))
+				testutil.Must(t, os.Rename(f.path+replica.IgnoredSuffix, f.path))
+				f.restart("a", "b")
+			})
+		})
+	}
+}
+
+func TestOwnFileIsNotKept(t *testing.T) {
+	forBothLists(t, func(t *testing.T, f *fixture) {
+		f.write(f.intact, []byte("interrupted"))
+		testutil.Must(t, errors.Join(f.open(), f.lockOut("a"), f.Sweep(), f.repair(f.path, f.read())))
+		if _, err := os.Stat(f.path + replica.IgnoredSuffix); err == nil {
+			t.Error("the list has moved its own file aside")
+		}
+	})
+}
+
 // Without room for a copy, a journal of version 0.5 opens and takes revocations.
 func TestFullDisk(t *testing.T) {
 	forBothLists(t, func(t *testing.T, f *fixture) {

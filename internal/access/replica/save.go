@@ -146,7 +146,7 @@ func (l *List[K, E]) append(entries []E, mode Mode, mayRevoke bool) error {
 // rewrite replaces the journal with the entries in memory.
 func (l *List[K, E]) rewrite(budget Budget) error {
 	lines := l.lines(l.All())
-	return budget(sizeOf(lines), func() error { return l.journal.replace(lines) })
+	return budget(sizeOf(lines), func() error { return l.journal.replace(lines, l.journal.moveForeignFile) })
 }
 
 func (l *List[K, E]) lines(entries iter.Seq[E]) iter.Seq[string] {
@@ -188,15 +188,22 @@ func (l *List[K, E]) tidy(slack int) error {
 	return j.sync()
 }
 
-// CheckJournal returns the error that Open would now return, but reads the file only if its size or
-// its header has changed unexpectedly.
+// ErrReplaced means that the file of an open list is a valid journal, but not the list's own.
+var ErrReplaced = errors.New("the file has been replaced")
+
+// CheckJournal returns the error that Open would now return, or ErrReplaced if Open would load
+// other entries. It reads the file only if its size or its header has changed unexpectedly.
 func (l *List[K, E]) CheckJournal() error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	if l.journal.isUntouched() {
 		return nil
 	}
-	return l.schema.Format.Check(l.journal.path)
+	found, err := l.schema.Format.load(l.journal.path, l.schema.Format.IsEntry)
+	if err == nil && found.lines > 0 && found.written != l.journal.written {
+		return ErrReplaced
+	}
+	return err
 }
 
 // RewriteJournal replaces a journal that was damaged after Open with the entries in memory.
