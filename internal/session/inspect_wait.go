@@ -11,6 +11,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// This file tells an operator why a message has not been delivered; see package waiting. It takes
+// two steps. A waiting.Search picks the oldest unfinished message, and findCauseLocked infers from
+// the current state of the session what that message is waiting for. Deliveries record no causes,
+// so a new reason for a delivery to wait also needs a case there. Otherwise, it is reported as
+// waiting.CatchUp.
+
 // LogEnds returns how far live delivery has advanced in each queue.
 func (m *Manager) LogEnds() (ends []store.Position) {
 	for _, q := range m.opts.Store.Queues("#") {
@@ -38,26 +44,36 @@ func (c *Client) Holdup(topic string) *waiting.Holdup {
 
 // Wait returns the client's oldest waiting message, or false if it has none.
 func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
-	s, holdup := waiting.Search{Query: q}, c.Holdup(q.Topic)
+	s := waiting.Search{Query: q}
+	holdup := c.Holdup(q.Topic) // a callback, so it must not run under the lock
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.hasEnded() {
 		return s.Wait, false
 	}
-	e := c.out.findOldestLocked(&s)
+
+	// A consumer may have a message in its own memory that is older than all those of its session.
+	// That message has no position, so its arrival time serves as the measure of progress.
+	entry := c.out.findOldestLocked(&s)
+	consumerHasOldest := holdup != nil && s.Unlogged(holdup.Since, holdup.Since.UnixMilli())
 	switch {
-	case holdup != nil && s.Unlogged(holdup.Since, holdup.Since.UnixMilli()):
+	case consumerHasOldest:
 		s.Cause = waiting.Receiver
 	case s.Found():
-		s.Cause, s.Err = c.findCauseLocked(c.out.cursors.Find(s.At.Queue), e)
+		s.Cause, s.Err = c.findCauseLocked(c.out.cursors.Find(s.At.Queue), entry)
 	default:
 		return s.Wait, false
 	}
+
+	// A consumer only passes messages on, so if it is slow to take them, its receiver is the cause.
 	if holdup != nil && s.Cause.IsSubscriber() {
 		s.Cause, s.Holdup = waiting.Receiver, holdup
 	}
-	if e != nil {
-		s.Group = e.Group
+
+	// These fields are set last, because each older candidate resets s.Wait.
+	if entry != nil {
+		s.Group = entry.Group
 	}
 	s.Client, s.Postponed = c.id, int64(c.out.postponed)
 	_, s.Lag = c.out.cursors.Lag(c.m.opts.Store.Next)
@@ -68,9 +84,16 @@ func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
 // its entry.
 func (out *sender) findOldestLocked(s *waiting.Search) (oldest *inflight.Entry) {
 	s.Unread(out.cursors.List)
-	if s.Topic == "" && (len(out.retained.replays) > 0 || out.hasImportedLocked()) {
-		s.Unlogged(time.Unix(0, 0), out.writer.count) // they precede everything in the log
+
+	// Retained and imported messages precede everything in the log, so they get the earliest time.
+	// The number of messages written shows whether they advance. A search for a topic considers
+	// only positions in the log.
+	hasUnlogged := len(out.retained.replays) > 0 || out.hasImportedLocked()
+	if s.Topic == "" && hasUnlogged {
+		s.Unlogged(time.Unix(0, 0), out.writer.count)
 	}
+
+	// The window comes last, so that no other candidate can replace the entry that is returned.
 	for e := range out.window.All() {
 		if s.Unacknowledged(e.At) {
 			oldest = e
@@ -79,40 +102,59 @@ func (out *sender) findOldestLocked(s *waiting.Search) (oldest *inflight.Entry) 
 	return oldest
 }
 
-// findCauseLocked implements linkOwner.
+// findCauseLocked implements linkOwner. Several causes can apply at once, and the first case wins.
+// A slow store also fills the send window, so it is checked before waiting.Acknowledgment, which
+// would blame the client.
 func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.Cause, error) {
 	out, retry := &c.out, c.out.resend.state.get()
-	sent := e != nil && !out.resend.isPendingLocked(e.PacketID)
+	awaitsResend := e != nil && out.resend.isPendingLocked(e.PacketID)
+	sent := e != nil && !awaitsResend
+	queueBlocked := p != nil && p.IsBlocked()
+	// retry.err stays set until the session has caught up, so by itself it may be outdated.
+	awaitsRetry := !sent && retry.err != nil && (retry.retrying || awaitsResend || queueBlocked)
+
 	switch {
 	case c.conn.Full():
 		return waiting.Connection, nil
-	// The acknowledgment may be stuck behind the client's own publishes.
-	case c.m.IsDiskSlow() && (c.in.hasPendingAcksLocked() || (sent && e.Released)), sent && e.QoS == 2 && out.qos2.awaitsOnlyStoreLocked():
+
+	// The acknowledgment may be stuck behind the client's own publishes, or the client's PUBREC may
+	// have to become durable before PUBREL is sent.
+	case c.m.IsDiskSlow() && (c.in.hasPendingAcksLocked() || (sent && e.Released)):
 		return waiting.Store, nil
-	case !sent && retry.err != nil && (retry.retrying || e != nil || (p != nil && p.IsBlocked())):
+	// A QoS 2 message enters the window before it is recorded, but is sent only afterward.
+	case sent && e.QoS == 2 && out.qos2.awaitsOnlyStoreLocked():
+		return waiting.Store, nil
+	case awaitsRetry:
 		return waiting.Store, retry.err
+
+	// The client has to acknowledge this message, or others to make room for it.
 	case sent || out.countFreeLocked() <= 0 || out.qos2.isFullLocked():
 		return waiting.Acknowledgment, nil
+
+	// The client has room, so the message is waiting for this node.
 	case c.authz.remote != nil && len(c.authz.remote.reads.wanted) > 0:
 		return waiting.Authorization, c.authz.remote.reads.err
 	case c.m.payloads.isWaiting(&c.link):
 		return waiting.Memory, nil
-	case out.qos2.awaitsStoreLocked() || (p != nil && p.IsBlocked()),
-		slices.ContainsFunc(out.retained.replays, (*replay).isWaitingLocked):
+	case out.qos2.awaitsStoreLocked() || queueBlocked:
+		return waiting.Store, nil
+	case slices.ContainsFunc(out.retained.replays, (*replay).isWaitingLocked):
 		return waiting.Store, nil
 	}
 	return waiting.CatchUp, nil
 }
 
-// awaitsOnlyStoreLocked reports whether none of the QoS 2 deliveries has been recorded yet.
+// awaitsOnlyStoreLocked reports whether none of the QoS 2 deliveries has been recorded yet. It has
+// to compare counts, because inflight.Entry.Recorded is set before the record is durable.
 func (q *qos2Sender) awaitsOnlyStoreLocked() bool {
-	unsent := len(q.state.get().unrecorded) + q.state.get().recording
+	inWindow := 0
 	for e := range q.out.window.All() {
 		if e.QoS == 2 {
-			unsent--
+			inWindow++
 		}
 	}
-	return unsent >= 0
+	s := q.state.get()
+	return len(s.unrecorded)+s.recording >= inWindow
 }
 
 // isPendingLocked reports whether a packet has yet to be resent.
@@ -125,16 +167,20 @@ func (r *resender) isPendingLocked(id uint16) bool {
 func (m *member) Inspect(group string, search *waiting.Search) (s share.MemberState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var held *inflight.Entry
+
+	var oldest *inflight.Entry
 	for e := range m.out.window.All() {
 		if e.Group != group {
 			continue
 		}
 		s.Unacknowledged++
 		if search != nil && search.Unacknowledged(e.At) {
-			held, s.HasOldest = e, true
+			oldest, s.HasOldest = e, true
 		}
 	}
-	s.Cause, s.Err = m.owner.findCauseLocked(nil, held)
+
+	// The group reads the log with its own cursors, so those of the session do not matter. Without
+	// an entry, the cause is what a new message would wait for.
+	s.Cause, s.Err = m.owner.findCauseLocked(nil, oldest)
 	return s
 }
