@@ -106,22 +106,24 @@ func (az *authorizer) askAboutReads() {
 func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAnswer, failure error) {
 	answers = map[string]readAnswer{}
 	var mu sync.Mutex
+	record := func(topic string, a readAnswer, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			failure = err
+			return
+		}
+		answers[topic] = a
+	}
+
+	// A worker stops at its first error, because each further request might take a whole timeout.
+	// Its remaining topics stay in readChecks.wanted, so askAboutReads retries them.
 	var running sync.WaitGroup
 	for worker := range min(len(topics), maxParallelChecks) {
 		running.Go(func() {
 			for i := worker; i < len(topics); i += maxParallelChecks {
-				allowed, until, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Read, Delivery: true, Topic: topics[i]})
-				a := readAnswer{readDenied, until}
-				if allowed {
-					a.state = readAllowed
-				}
-				mu.Lock()
-				if err == nil {
-					answers[topics[i]] = a
-				} else {
-					failure = err
-				}
-				mu.Unlock()
+				a, err := az.askAboutTopic(topics[i])
+				record(topics[i], a, err)
 				if err != nil {
 					return
 				}
@@ -130,6 +132,14 @@ func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAn
 	}
 	running.Wait()
 	return answers, failure
+}
+
+func (az *authorizer) askAboutTopic(topic string) (readAnswer, error) {
+	allowed, until, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Read, Delivery: true, Topic: topic})
+	if allowed {
+		return readAnswer{readAllowed, until}, err
+	}
+	return readAnswer{readDenied, until}, err
 }
 
 // storeReadAnswers caches answers and resumes delivery. It reports whether other topics still need

@@ -72,7 +72,6 @@ func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 // checkConnect runs the checks that need neither authentication nor the session, and adopts the
 // parameters of the CONNECT. A non-nil result refuses the CONNECT.
 func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
-	limits := &c.m.opts.Limits
 	c.clientMaxPacket = p.MaximumPacketSize // also applies to a CONNACK that refuses the client
 	if fault := c.identify(p); fault != nil {
 		return fault
@@ -86,34 +85,57 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.checkWill(p); fault != nil {
 		return fault
 	}
-	c.keepAlive = p.KeepAlive
-	if limit := limits.KeepAlive / time.Second; limit > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > limit) {
-		c.keepAlive = uint16(min(limit, math.MaxUint16))
+
+	// The size of CONNACK depends on the negotiated values. A CONNACK that is too large would be
+	// dropped, but it must be the first packet [MQTT-3.2.0-1].
+	c.negotiateLimits(p)
+	if c.clientMaxPacket != 0 && c.tooLarge(c.connack(p, c.m.opts.Limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
+		return &mqtt.Error{
+			Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK",
+			LogFields: []any{"limit", c.clientMaxPacket},
+		}
 	}
+
+	return c.checkBeforeAuthentication(p)
+}
+
+// negotiateLimits adopts the client's limits as far as those of the server allow. For MQTT 3, it
+// also sets p.SessionExpiry, so that later steps can treat all versions alike.
+func (c *Client) negotiateLimits(p *mqtt.Connect) {
+	limits := &c.m.opts.Limits
+
+	// A keep alive of 0 means no timeout, so it exceeds every limit.
+	c.keepAlive = p.KeepAlive
+	maxSeconds := limits.KeepAlive / time.Second
+	if maxSeconds > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > maxSeconds) {
+		c.keepAlive = uint16(min(maxSeconds, math.MaxUint16))
+	}
+
 	c.out.writer.allowAliases(min(int(p.TopicAliasMaximum), c.policy.TopicAliases))
 	c.out.window.setLimit(min(int(p.ReceiveMaximum), limits.SendWindow))
+
+	// MQTT 3 has neither a Receive Maximum nor a Session Expiry Interval.
 	if p.Version != mqtt.V5 {
 		c.out.window.setLimit(limits.SendWindow)
 		if !p.CleanStart {
 			p.SessionExpiry = neverExpires
 		}
 	}
-	if c.clientMaxPacket != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
-		// CONNACK must be the first packet [MQTT-3.2.0-1]
-		return &mqtt.Error{
-			Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK",
-			LogFields: []any{"limit", c.clientMaxPacket},
-		}
-	}
+}
+
+// checkBeforeAuthentication refuses a CONNECT because of a ban, overload or a rate limit, before
+// the node spends time on hashing a password or asking an authentication server.
+func (c *Client) checkBeforeAuthentication(p *mqtt.Connect) *mqtt.Error {
+	// If the user name is going to replace the client ID, a ban on the original ID does not apply.
 	knownID := c.id
 	if c.policy.Binding == auth.BindReplace {
 		knownID = ""
 	}
-	// avoid the cost of authenticating a banned client
 	if fault := c.checkBans(knownID); fault != nil {
 		return fault
 	}
-	if needsStore(p) && c.m.admission.Full() { // refuse before hashing a password
+
+	if needsStore(p) && c.m.admission.Full() {
 		return c.m.tooManyConnects()
 	}
 	return c.m.connections.Attempt(c.peer.Addr, c.m.opts.Now())

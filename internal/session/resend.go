@@ -131,36 +131,67 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 // sendAll resends the unacknowledged packets of earlier connections, with DUP set on PUBLISH
 // [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether it has handled all of them.
 func (r *resender) sendAll() bool {
-	for sent := false; ; sent = true {
-		r.out.mu.Lock()
-		if r.out.hasEnded() || r.countQueuedLocked() == 0 {
-			ended := r.out.hasEnded()
-			if sent {
-				// shared subscriptions were waiting for the resend to finish
-				r.out.continueDeliveryLocked()
+	for tookAny := false; ; tookAny = true {
+		switch e, step := r.takeNext(tookAny); step {
+		case resendFinished:
+			return true
+		case resendStopped:
+			return false
+		case resendDeferred:
+		case resendNow:
+			if !r.sendOne(&e) {
+				return false
 			}
-			r.out.mu.Unlock()
-			return !ended
-		}
-		s := r.state.edit()
-		e := s.queue[0]
-		if r.out.conn.Full() || r.out.qos2.isFullLocked() ||
-			(!e.Released && r.out.countUnacknowledgedLocked() >= r.out.window.limit) {
-			r.out.awaitRoomLocked()
-			r.out.mu.Unlock()
-			return false
-		}
-		s.queue = s.queue[1:]
-		if !e.Released && r.isBlockedByDeferredLocked(e.At.Queue) {
-			s.deferred = append(s.deferred, e)
-			r.out.mu.Unlock()
-			continue
-		}
-		r.out.mu.Unlock()
-		if !r.sendOne(&e) {
-			return false
 		}
 	}
+}
+
+// resendStep is the result of takeNext.
+type resendStep byte
+
+const (
+	resendNow      resendStep = iota // the caller has to send the packet
+	resendDeferred                   // only this packet has to wait, for an unavailable queue
+	resendStopped                    // the client has no room, or the connection has ended
+	resendFinished                   // no packet is queued
+)
+
+// takeNext removes the next packet from the queue if the client has room for it. tookAny says
+// whether the caller has already taken one.
+func (r *resender) takeNext(tookAny bool) (e inflight.Entry, step resendStep) {
+	r.out.mu.Lock()
+	defer r.out.mu.Unlock()
+
+	ended := r.out.hasEnded()
+	if ended || r.countQueuedLocked() == 0 {
+		// Shared subscriptions were waiting for the resend to finish.
+		if tookAny {
+			r.out.continueDeliveryLocked()
+		}
+		if ended {
+			return e, resendStopped
+		}
+		return e, resendFinished
+	}
+
+	s := r.state.edit()
+	e = s.queue[0]
+	// This connection may have a lower Receive Maximum than the last one, but that limits only
+	// PUBLISH packets [MQTT-3.3.4-9].
+	isPublish := !e.Released
+	exceedsWindow := isPublish && r.out.countUnacknowledgedLocked() >= r.out.window.limit
+	if r.out.conn.Full() || r.out.qos2.isFullLocked() || exceedsWindow {
+		r.out.awaitRoomLocked()
+		return e, resendStopped
+	}
+
+	s.queue = s.queue[1:]
+	// A message must not overtake a deferred one, even if its queue has recovered [MQTT-4.6.0-1].
+	if isPublish && r.isBlockedByDeferredLocked(e.At.Queue) {
+		s.deferred = append(s.deferred, e)
+		return e, resendDeferred
+	}
+	return e, resendNow
 }
 
 func (r *resender) sendOne(e *inflight.Entry) bool {

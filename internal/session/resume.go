@@ -9,10 +9,12 @@ import (
 // filters. This must happen before the session can switch to live delivery. The unroute method
 // undoes it.
 func (c *Client) watchSubscriptions(old *store.Session) error {
+	// Watch may block, so the set is built without the lock, and installed once it is complete.
 	var subs subscriptionSet
 	for _, e := range old.Ended().All() {
 		subs.putEnded(e)
 	}
+
 	var queuedBelow []store.Position
 	for sub := range old.Filters() {
 		s := subscriptionOf(sub)
@@ -20,28 +22,42 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 			c.endP2P()
 			continue
 		}
+
 		ends, err := c.m.opts.Store.Watch(s.Filter)
 		if err != nil {
-			for _, s := range subs.all {
-				c.m.opts.Store.Unwatch(s.Filter)
+			// unroute cannot undo the earlier watches, because they are not in c.subs.
+			for _, watched := range subs.all {
+				c.m.opts.Store.Unwatch(watched.Filter)
 			}
 			return err
 		}
 		subs.put(s)
-		for _, end := range ends {
-			if c.policy.queuedMessages > 0 && !cursor.Has(queuedBelow, end.Queue) {
-				queuedBelow = append(queuedBelow, end)
-			}
+
+		// The queue limit applies only to the messages that arrived while the client was offline,
+		// so the first end that was seen in each queue counts.
+		if c.policy.queuedMessages > 0 {
+			queuedBelow = appendNewQueues(queuedBelow, ends)
 		}
 	}
+
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.backlog.limitQueueLocked(queuedBelow, 0)
 	c.subs = subs
 	for _, s := range subs.all {
 		c.authz.limitToReadableLocked(s)
 	}
-	c.mu.Unlock()
 	return nil
+}
+
+// appendNewQueues appends the positions whose queues are not in list yet.
+func appendNewQueues(list, positions []store.Position) []store.Position {
+	for _, at := range positions {
+		if !cursor.Has(list, at.Queue) {
+			list = append(list, at)
+		}
+	}
+	return list
 }
 
 // resumeSessionLocked restores the state of a stored session and routes its subscriptions. It

@@ -261,24 +261,33 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 		if len(rd.replays) == 0 {
 			return nil, true
 		}
+
+		// The replays run in order. None of the waits below applies to a subscription that has
+		// ended, because its replay would block the others for nothing.
 		r = rd.replays[0]
 		if !r.routed && !r.sub.Ended {
 			// SUBSCRIBE is still being handled, and its handler schedules the task when it is done
 			return nil, false
 		}
+
+		// A view that lags would return outdated messages. The store schedules the task when the
+		// wait is over.
 		rd.extendWaitLocked(r)
 		rd.beginWaitsLocked()
 		if r.isWaitingLocked() {
 			return nil, false
 		}
 		if r.unverified && !r.sub.Ended {
-			return r, false
+			return r, false // verifyLate reads the store, so it cannot run under the lock
 		}
+
 		if !rd.sendPageLocked(r) {
 			rd.out.awaitRoomLocked()
 			return nil, false
 		}
 		if !r.sub.Ended {
+			// The caller reads without the lock, so r may pass any topic from now on. A repeated
+			// SUBSCRIBE or a late message then needs a replay of its own.
 			r.begun = true
 			return r, false
 		}

@@ -34,49 +34,72 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	if rd.hasEnded() {
 		return
 	}
-	var begun []*subscription
-	outdated := rd.lastReplay // the last replay that may have an older message for this topic
-	for _, is := range rd.out.subs.indexLocked(rd.id).match(nil, rec.Topic) {
-		s := rd.out.subs.find(is.Filter)
-		if s == nil || &s.Subscription != is || !s.missesRetainedLocked(rec.Position) {
-			continue
-		}
-		if r := rd.coverLateLocked(s, rec.Topic); r != nil {
-			outdated = min(outdated, r.number-1)
-		} else {
-			begun = append(begun, s)
-		}
-	}
-	if len(begun) == 0 {
+	missed, lastOutdated := rd.coverOrListMissedLocked(rec)
+	if len(missed) == 0 {
 		return
 	}
+
+	// rec replaces the unsent late messages on its topic, which would otherwise use up the limit.
 	rd.removeReplaysLocked(func(r *replay) bool {
-		return r.late && len(r.recs) > 0 && r.lateTopic == rec.Topic && slices.Contains(begun, r.sub)
+		return r.late && len(r.recs) > 0 && r.lateTopic == rec.Topic && slices.Contains(missed, r.sub)
 	})
 	if len(rd.replays) >= maxLateRetained {
 		rd.drop(rec, drop.Full)
 		return
 	}
+
+	// The pending replays may have read the message that rec replaces, and must skip it.
 	if rd.overtaken == nil {
 		rd.overtaken = map[string]uint64{}
 	}
 	if len(rd.replays) > 0 {
-		rd.overtaken[rec.Topic] = max(rd.overtaken[rec.Topic], outdated)
+		rd.overtaken[rec.Topic] = max(rd.overtaken[rec.Topic], lastOutdated)
 	}
-	_, lags := rd.env.opts.Store.(store.RetainedView)
-	for _, s := range begun {
-		before := slices.ContainsFunc(rd.replays, func(r *replay) bool {
-			return r.sub == s && !r.late && (r.lateTopic == "" || r.lateTopic == rec.Topic)
-		})
-		// rec deletes a retained message, which rd.overtaken already keeps from being sent
-		if before && len(rec.Payload) == 0 {
-			continue
-		}
-		rd.lastReplay++
-		rd.replays = append(rd.replays, &replay{
-			sub: s, number: rd.lastReplay, routed: true, begun: true, read: true, late: !before, recs: []store.Record{*rec},
-			lateTopic: rec.Topic, unverified: lags,
-		})
+
+	for _, s := range missed {
+		rd.queueLateLocked(s, rec)
 	}
 	rd.schedule()
+}
+
+// coverOrListMissedLocked handles the subscriptions that missed rec. It leaves rec to their replays
+// where possible (see coverLateLocked), and returns the other subscriptions.
+//
+// lastOutdated is the number of the last replay that has to skip the topic. It precedes the replays
+// to which rec was left, or their subscriptions would never get the message.
+func (rd *retainedDelivery) coverOrListMissedLocked(rec *store.Record) (missed []*subscription, lastOutdated uint64) {
+	lastOutdated = rd.lastReplay
+	for _, routed := range rd.out.subs.indexLocked(rd.id).match(nil, rec.Topic) {
+		s := rd.out.subs.find(routed.Filter)
+		isCurrent := s != nil && &s.Subscription == routed
+		if !isCurrent || !s.missesRetainedLocked(rec.Position) {
+			continue
+		}
+		if r := rd.coverLateLocked(s, rec.Topic); r != nil {
+			lastOutdated = min(lastOutdated, r.number-1)
+		} else {
+			missed = append(missed, s)
+		}
+	}
+	return missed, lastOutdated
+}
+
+// queueLateLocked adds a replay that consists only of rec.
+func (rd *retainedDelivery) queueLateLocked(s *subscription, rec *store.Record) {
+	// While the first replay of s is pending, rec counts as a part of it. A deletion is then left
+	// out, because rd.overtaken already keeps that replay from sending the deleted message.
+	inFirstReplay := slices.ContainsFunc(rd.replays, func(r *replay) bool {
+		return r.sub == s && !r.late && (r.lateTopic == "" || r.lateTopic == rec.Topic)
+	})
+	if inFirstReplay && len(rec.Payload) == 0 {
+		return
+	}
+
+	// A view that lags may report a message that was replaced long ago; see verifyLate.
+	_, mayLag := rd.env.opts.Store.(store.RetainedView)
+	rd.lastReplay++
+	rd.replays = append(rd.replays, &replay{
+		sub: s, number: rd.lastReplay, routed: true, begun: true, read: true, late: !inFirstReplay, recs: []store.Record{*rec},
+		lateTopic: rec.Topic, unverified: mayLag,
+	})
 }

@@ -30,8 +30,10 @@ const (
 func (d *delivery) apply(
 	rec *store.Record, subs []*router.Subscription, ended *store.EndedFilters, origin uint64, sent []earlyRetained,
 ) (result selection) {
-	d.p2p = true
+	d.p2p = true // until a subscription other than p2p selects the message
 	for _, s := range subs {
+		// A subscription asks for a message from before its start only if it inherits the message
+		// from an ended filter.
 		qos := min(s.QoS, rec.QoS) // [MQTT-3.8.4-8]
 		asks := s.Precedes(rec)
 		if !asks {
@@ -39,10 +41,14 @@ func (d *delivery) apply(
 			qos = min(qos, ended.InheritedQoS(rec, s.Since, origin))
 			asks = qos > 0
 		}
+
 		switch {
-		case s.Ended || !asks || (s.NoLocal && rec.Origin == origin): // [MQTT-3.8.3-3]
+		case s.Ended || !asks:
+		case s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
+			// The subscription would get the message twice; see retained_early.go.
 		case !s.MayRead(rec.Topic):
+			// One subscription that may read the message is enough, so this never undoes selected.
 			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)
 		default:
 			result, d.qos = selected, max(d.qos, qos)
@@ -54,6 +60,8 @@ func (d *delivery) apply(
 			}
 		}
 	}
+
+	// The QoS tells the caller whether live delivery or catch-up has to count the denial.
 	if result == forbidden {
 		d.qos = d.forbiddenQoS
 	}

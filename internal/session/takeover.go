@@ -50,37 +50,33 @@ func (c *Client) takeOverLocked(reason string) {
 func (m *Manager) claim(c *Client) *mqtt.Error {
 	deadline := time.NewTimer(m.opts.Limits.TakeoverTimeout)
 	defer deadline.Stop()
+
+	// Several connections may wait for the same ID, and only one gets it. The others start again.
 	for {
-		m.mu.Lock()
-		old := m.clients[c.id]
-		closing, impaired := m.closing, m.impaired
-		if old == nil && !closing && impaired == store.NotImpaired {
-			m.clients[c.id] = c
+		old, fault := m.tryClaim(c)
+		if old == nil {
+			return fault
 		}
-		m.mu.Unlock()
+
+		// Only the same user may end a connection. Another user's CONNECT may still fail and free
+		// the ID. Nothing signals that it has succeeded instead, so that takes polling.
+		recheck := time.Minute
 		switch {
-		case closing:
-			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
-		case impaired != store.NotImpaired:
-			return impairedFault(impaired)
-		case old == nil:
-			return nil
-		case old.holding() >= holdsOwnership && old.principal != c.principal:
-			return otherUsersIDFault(old.principal, ownerHint, "other", old.peer.Addr)
-		}
-		again := time.After(time.Minute)
-		if old.principal == c.principal {
+		case old.principal == c.principal:
 			if old.supersede() {
 				m.noteTakeover(c, old.peer.Addr)
 			}
-		} else {
-			// poll until it is clear whether the other user's CONNECT succeeds
-			again = time.After(10 * time.Millisecond)
+		case old.holding() >= holdsOwnership:
+			return otherUsersIDFault(old.principal, ownerHint, "other", old.peer.Addr)
+		default:
+			recheck = 10 * time.Millisecond
 		}
+
 		select {
 		case <-old.whenGone():
-		case <-again:
+		case <-time.After(recheck):
 		case <-deadline.C:
+			// The old connection is gone only once its end is durable, which a slow disk delays.
 			if m.extendsTimeouts() {
 				deadline.Reset(time.Second)
 				continue
@@ -91,4 +87,26 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 			})
 		}
 	}
+}
+
+// tryClaim registers c under its client ID. If that is not possible, it returns either the
+// connection that has the ID, or the reason why the node accepts no clients.
+func (m *Manager) tryClaim(c *Client) (old *Client, fault *mqtt.Error) {
+	// A node that shuts down or becomes impaired disconnects the clients in m.clients. The check
+	// and the registration share one critical section, so that c cannot slip in after that.
+	m.mu.Lock()
+	old = m.clients[c.id]
+	closing, impaired := m.closing, m.impaired
+	if old == nil && !closing && impaired == store.NotImpaired {
+		m.clients[c.id] = c
+	}
+	m.mu.Unlock()
+
+	switch {
+	case closing:
+		return nil, &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
+	case impaired != store.NotImpaired:
+		return nil, impairedFault(impaired)
+	}
+	return old, nil
 }
