@@ -30,28 +30,46 @@ import (
 func carryOver(s *store.Session, wanted map[string]byte) (kept map[string]store.Subscription, skips bool) {
 	kept = map[string]store.Subscription{}
 	for old := range s.Filters() {
-		qos, stays := wanted[old.Filter]
-		into := wanted
-		if stays {
-			into = map[string]byte{old.Filter: qos}
-		}
-		if old.QoS == 0 { // it has no backlog, so with a higher QoS it is a new filter
-			if _, found := kept[old.Filter]; stays && qos == 0 && !found {
-				kept[old.Filter] = continued(old, old.Filter, 0)
-			}
+		if old.QoS > 0 {
+			covered := keepOverlaps(kept, old, wanted)
+			skips = skips || !covered
 			continue
 		}
-		covered := false
-		for filter, qos := range into {
-			levels, ok := topic.Overlap(strings.Split(old.Filter, "/"), strings.Split(filter, "/"))
-			if both := strings.Join(levels, "/"); ok && both != "" {
-				// Only QoS 1 and 2 are read from the log, so QoS 0 has to wait for settleFilters.
-				kept[both], covered = union(continued(old, both, max(qos, wanted[both], 1)), kept[both]), covered || both == old.Filter
-			}
+
+		// A QoS 0 subscription has no backlog, so with a higher QoS it is a new filter. It must not
+		// replace an overlap with the same filter, whose backlog would be lost.
+		qos, stays := wanted[old.Filter]
+		_, isOverlap := kept[old.Filter]
+		if stays && qos == 0 && !isOverlap {
+			kept[old.Filter] = continued(old, old.Filter, 0)
 		}
-		skips = skips || !covered
 	}
 	return kept, skips
+}
+
+// keepOverlaps adds to kept the overlaps of old with the wanted filters. It reports whether one of
+// them covers the whole backlog of old.
+func keepOverlaps(kept map[string]store.Subscription, old *store.Subscription, wanted map[string]byte) (covered bool) {
+	// A filter that stays delivers its whole backlog itself, and needs no overlap with the others.
+	heirs := wanted
+	if qos, stays := wanted[old.Filter]; stays {
+		heirs = map[string]byte{old.Filter: qos}
+	}
+
+	for filter, qos := range heirs {
+		levels, ok := topic.Overlap(strings.Split(old.Filter, "/"), strings.Split(filter, "/"))
+		overlap := strings.Join(levels, "/")
+		if !ok || overlap == "" { // no message has an empty topic
+			continue
+		}
+
+		// The overlap may be a wanted filter itself, and needs at least the QoS of that filter.
+		// Only QoS 1 and 2 are read from the log, so QoS 0 has to wait for settleFilters.
+		qos = max(qos, wanted[overlap], 1)
+		kept[overlap] = union(continued(old, overlap, qos), kept[overlap])
+		covered = covered || overlap == old.Filter
+	}
+	return covered
 }
 
 // continued returns a consumer's subscription that starts where another one does. No Local keeps

@@ -193,23 +193,72 @@ func (c *Consumer) HoldsQoS0(name string) bool {
 // If the backlog cannot be read, the position of the topic's current value gives the answer. A
 // deletion leaves no such trace, so without a value the answer is unknown, which is an error.
 func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found bool, failure error) {
-	c.mu.Lock()
-	behind := slices.DeleteFunc(slices.Clone(c.out.cursors.List), func(p cursor.Cursor) bool { return p.Live })
-	waiting := c.out.resend.queuedMessagesLocked()
-	missesImported := c.importedErr != nil && c.out.hasImportedLocked()
-	if missesImported {
-		failure = c.importedErr
+	unsent := c.snapshotUnsent()
+	isUnsentChange := func(rec *store.Record) bool {
+		// Catch-up skips QoS 0, and No Local keeps a bridge from sending a message back.
+		isSentFromLog := rec.QoS > 0 && !c.IsIncoming(rec)
+		return rec.Retain && isSentFromLog && !rec.Below(from) && unsent.includes(rec.Position)
 	}
-	c.mu.Unlock()
 
-	isUnsent := func(rec *store.Record) bool {
-		p := behind.Find(rec.Queue)
-		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(rec) && !rec.Below(from) &&
-			((p != nil && (p.Since != 0 || rec.Offset >= p.Next)) || slices.Contains(waiting, rec.Position))
+	found, err := c.searchUnsent(name, &unsent, isUnsentChange)
+	failure = cmp.Or(unsent.importedErr, err)
+	if found || failure == nil {
+		return found, nil
 	}
+
+	// A part of the backlog could not be read, so the current value has to decide.
+	current, _, err := c.FindRetained(name, "")
+	if err != nil || len(current) == 0 {
+		return false, failure
+	}
+	rec := &current[0]
+	if !c.IsIncoming(rec) && !unsent.hasOffsetsFor(rec.Queue) {
+		return false, failure
+	}
+	return isUnsentChange(rec), nil
+}
+
+// unsentMessages describes what a consumer has yet to send. It is a copy, so that the log can be
+// read without link.mu.
+type unsentMessages struct {
+	behind      cursor.List      // the cursors that are not live
+	resends     []store.Position // these are below the cursors
+	importedErr error            // set while an imported backlog that could not be read is unsent
+}
+
+func (c *Consumer) snapshotUnsent() (u unsentMessages) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u.behind = slices.DeleteFunc(slices.Clone(c.out.cursors.List), func(p cursor.Cursor) bool { return p.Live })
+	u.resends = c.out.resend.queuedMessagesLocked()
+	if c.importedErr != nil && c.out.hasImportedLocked() {
+		u.importedErr = c.importedErr
+	}
+	return u
+}
+
+// includes reports whether the message at the given position is unsent. If the cursor of its queue
+// holds only a time, every message counts, so the caller has to start at cursor.Locate.
+func (u *unsentMessages) includes(at store.Position) bool {
+	p := u.behind.Find(at.Queue)
+	isUnread := p != nil && (p.Since != 0 || at.Offset >= p.Next)
+	return isUnread || slices.Contains(u.resends, at)
+}
+
+// hasOffsetsFor reports whether includes is exact for any message of q. Neither an imported message
+// nor a cursor that holds a time can be compared with a position.
+func (u *unsentMessages) hasOffsetsFor(q store.Queue) bool {
+	p := u.behind.Find(q)
+	return u.importedErr == nil && (p == nil || p.Since == 0)
+}
+
+// searchUnsent reports whether the backlog of a topic has a message that matches. If not, failure
+// is the first error. The search continues after an error, because a match in any queue is an
+// answer.
+func (c *Consumer) searchUnsent(name string, unsent *unsentMessages, matches func(*store.Record) bool) (found bool, failure error) {
 	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}
 	for _, q := range c.m.opts.Store.Queues(name) {
-		first, hasBacklog, err := c.findFirstUnsent(q, behind, waiting)
+		first, hasBacklog, err := c.findFirstUnsent(q, unsent.behind, unsent.resends)
 		failure = cmp.Or(failure, err)
 		if !hasBacklog {
 			continue
@@ -219,26 +268,12 @@ func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found 
 		for rec, err := range scan.Records(context.Background()) {
 			if err != nil {
 				failure = cmp.Or(failure, err)
-			} else if isUnsent(rec) {
+			} else if matches(rec) {
 				return true, nil
 			}
 		}
 	}
-	if failure == nil {
-		return false, nil
-	}
-
-	current, _, err := c.FindRetained(name, "")
-	if err != nil || len(current) == 0 {
-		return false, failure
-	}
-	// Neither an imported message nor a cursor that holds a time can be compared with a position.
-	rec := &current[0]
-	p := behind.Find(rec.Queue)
-	if !c.IsIncoming(rec) && (missesImported || (p != nil && p.Since != 0)) {
-		return false, failure
-	}
-	return isUnsent(rec), nil
+	return false, failure
 }
 
 // findFirstUnsent returns where the unsent messages of q begin. The messages in waiting are below

@@ -36,6 +36,10 @@ func (out *sender) handOverLocked(ending []*subscription) (records []*store.Ende
 	if out.hasEnded() || !slices.ContainsFunc(ending, (*subscription).hasBacklog) {
 		return nil
 	}
+
+	// A live message may be on its way only to an ending subscription, because the router matched
+	// it before the heir existed. Each queue therefore leaves live delivery before its position is
+	// read, so that catch-up finds such a message for the heir.
 	sorted := out.subs.sorted()
 	finishedBelow := oncePerQueue(func(q store.Queue) int64 {
 		if !sorted.reread[q] {
@@ -54,20 +58,27 @@ func (out *sender) handOverLocked(ending []*subscription) (records []*store.Ende
 		if !found {
 			continue
 		}
-		spans := map[store.Queue]store.Span{}
-		backlog, _ := out.subs.ended.BacklogStart(s.Start, s.Since) // s may be an heir itself
-		for _, q := range out.env.opts.Store.Queues(s.Filter) {
-			if max(startIn(backlog, q), finishedBelow(q)) < heirs.offsets[q] {
-				spans[q] = store.Span{From: startIn(s.Start, q), To: heirs.offsets[q]}
-			}
-		}
-		if len(spans) > 0 {
+		if spans := out.findSpansLocked(s, heirs, finishedBelow); len(spans) > 0 {
 			records = append(records, &store.EndedFilter{
 				Filter: s.Filter, QoS: s.QoS, NoLocal: s.NoLocal, Since: s.Since, Until: heirs.since, Spans: spans,
 			})
 		}
 	}
 	return records
+}
+
+// findSpansLocked returns a span for each queue in which s may have a pending message before the
+// latest start of its heirs. The heirs get any later message without a record.
+func (out *sender) findSpansLocked(s *subscription, heirs latestStart, finishedBelow func(store.Queue) int64) map[store.Queue]store.Span {
+	spans := map[store.Queue]store.Span{}
+	backlog, _ := out.subs.ended.BacklogStart(s.Start, s.Since) // s may be an heir itself
+	for _, q := range out.env.opts.Store.Queues(s.Filter) {
+		firstPending := max(startIn(backlog, q), finishedBelow(q))
+		if firstPending < heirs.offsets[q] {
+			spans[q] = store.Span{From: startIn(s.Start, q), To: heirs.offsets[q]}
+		}
+	}
+	return spans
 }
 
 // keepEndedLocked adds the records to the session, and returns the changes that store them. Those
