@@ -93,6 +93,34 @@ func (d *byTopic) checkHolds() {
 // findUnreceived returns the group's QoS 2 deliveries to the given clients that await PUBREC. An
 // empty client ID stands for all stored members. Purged clients are left out.
 func (d *byTopic) findUnreceived(clients []string) (map[store.Position]string, error) {
+	clients, err := d.resolveClients(clients)
+	if err != nil {
+		return nil, err
+	}
+
+	unreceived := map[store.Position]string{}
+	for _, id := range clients {
+		s, err := d.g.opts.Store.Load(id)
+		if err != nil {
+			return nil, err // a partial result would end the holds of the missing clients
+		}
+		if s == nil || d.g.opts.IsPurged(id, s.Principal) {
+			continue
+		}
+		for _, in := range s.Inflight {
+			awaitsPubrec := in.QoS == 2 && !in.Released
+			if in.Group == d.g.name && awaitsPubrec {
+				unreceived[in.At] = id
+			}
+		}
+	}
+	return unreceived, nil
+}
+
+// resolveClients replaces the empty client ID with the group's stored members, and removes
+// duplicates. A delivery that started on another node or before a restart may belong to any of
+// them.
+func (d *byTopic) resolveClients(clients []string) ([]string, error) {
 	if slices.Contains(clients, "") {
 		groups, err := d.g.opts.Store.Groups()
 		if err != nil {
@@ -104,20 +132,5 @@ func (d *byTopic) findUnreceived(clients []string) (map[store.Position]string, e
 		}
 	}
 	slices.Sort(clients)
-	waiting := map[store.Position]string{}
-	for _, id := range slices.Compact(clients) {
-		s, err := d.g.opts.Store.Load(id)
-		if err != nil {
-			return nil, err
-		}
-		if s == nil || d.g.opts.IsPurged(id, s.Principal) {
-			continue
-		}
-		for _, in := range s.Inflight {
-			if in.Group == d.g.name && in.QoS == 2 && !in.Released {
-				waiting[in.At] = id
-			}
-		}
-	}
-	return waiting, nil
+	return slices.Compact(clients), nil
 }

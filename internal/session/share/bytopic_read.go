@@ -242,46 +242,66 @@ func (d *byTopic) addLanesLocked(plan *pagePlan) {
 }
 
 // dispatchToLanesLocked dispatches a page. A lane stops at the first message that has to wait, and
-// the others continue.
+// the others continue. A lane that stops is removed from the plan, so that its cursors stay put.
 func (d *byTopic) dispatchToLanesLocked(plan *pagePlan, pg *cursor.Page) {
-	size := 0
 	d.g.dirty = true
-	d.g.waiting.Store(true)
+	d.g.waiting.Store(true) // set first, because a member may gain room right after it has refused
+
+	// The page was read without the lock. Meanwhile a lane may have been released, or may have a
+	// returned message that the page must not overtake.
 	for u, l := range &plan.lanes {
 		if l != nil && (l != d.lanes[u] || l.redoDue || !l.beginPage(pg)) {
 			plan.lanes[u] = nil
 		}
 	}
+
+	size := 0
 	for i := range pg.Records {
 		rec := &pg.Records[i]
 		size += len(rec.Topic) + len(rec.Payload) + recordOverhead
 		u := store.TopicUnitOf(rec.Topic)
-		l := plan.lanes[u]
-		if l == nil {
-			continue
-		}
-		switch c := l.cursors.Find(rec.Queue); {
-		case rec.Offset < c.Next:
-		case d.advanceLocked(l, rec):
-			c.Next = rec.Offset + 1
-		default:
-			c.Next, l.stuck, plan.lanes[u] = rec.Offset, l.isOpen(), nil
+		if l := plan.lanes[u]; l != nil && !d.dispatchFromPageLocked(l, rec) {
+			plan.lanes[u] = nil
 		}
 	}
 	if size > 0 {
 		d.recordSize = size / len(pg.Records)
 	}
+
 	for _, l := range &plan.lanes {
-		if l == nil {
-			continue
+		if l != nil {
+			d.finishPageLocked(l, pg)
 		}
-		for _, at := range pg.Next {
-			c := l.cursors.Find(at.Queue)
-			c.Next = max(c.Next, at.Offset)
-		}
-		// With a count of 0, the queues of a page only ever switch to live delivery together.
-		l.cursors.Join(pg, d.g.opts.Store.Next, new(int))
 	}
+}
+
+// dispatchFromPageLocked handles one message of a page, and moves the cursor of its lane. It
+// returns false if the message has to wait.
+func (d *byTopic) dispatchFromPageLocked(l *lane, rec *store.Record) bool {
+	c := l.cursors.Find(rec.Queue)
+	if rec.Offset < c.Next { // the page starts at the slowest lane
+		return true
+	}
+	if d.advanceLocked(l, rec) {
+		c.Next = rec.Offset + 1
+		return true
+	}
+
+	// A lane that is open still wants a page. Unless it is marked as stuck, the task would read and
+	// offer the refused message again and again.
+	c.Next, l.stuck = rec.Offset, l.isOpen()
+	return false
+}
+
+// finishPageLocked moves a lane that has handled all of its messages in a page to the end of that
+// page, unless the lane was already beyond it.
+func (d *byTopic) finishPageLocked(l *lane, pg *cursor.Page) {
+	for _, at := range pg.Next {
+		c := l.cursors.Find(at.Queue)
+		c.Next = max(c.Next, at.Offset)
+	}
+	// With a count of 0, the queues of a page only ever switch to live delivery together.
+	l.cursors.Join(pg, d.g.opts.Store.Next, new(int))
 }
 
 // beginPage resolves the cursors that were known only by time, and reports whether the page starts

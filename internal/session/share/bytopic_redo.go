@@ -191,32 +191,52 @@ func (d *byTopic) dropDeletedLocked(at store.Position) {
 func (d *byTopic) redeliver() {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	isAvailable := func(r redelivery) bool { return d.isAvailableLocked(r.at) }
 	for u, l := range d.each {
-		isReady := func() bool { return d.isCurrentLocked() && d.lanes[u] == l && l.redoDue && l.isOpen() && !l.stuck }
-		for isReady() {
-			i := slices.IndexFunc(l.redo, isAvailable)
-			l.redoDue = i >= 0
-			if i < 0 {
-				break
-			}
-			d.g.waiting.Store(true)
-			if free, _ := l.owner.Room(); free == 0 {
-				break
-			}
-			at := l.redo[i].at
-			d.g.mu.Unlock()
-			rec, ok := d.fetch(at)
-			d.g.mu.Lock()
-			// An older message may have been returned during the read.
-			if ok && isReady() && l.redo[i].at == at {
-				l.stuck = !d.redeliverLocked(l, at, rec)
-				if !l.stuck {
-					l.redo, d.g.dirty = removeNearFront(l.redo, i), true
-				}
-			}
+		d.redeliverLaneLocked(u, l)
+	}
+}
+
+// redeliverLaneLocked sends the returned messages of l, the lane of unit u. It releases Group.mu
+// while it reads each message.
+func (d *byTopic) redeliverLaneLocked(u int, l *lane) {
+	isAvailable := func(r redelivery) bool { return d.isAvailableLocked(r.at) }
+	for d.mayRedeliverLocked(u, l) {
+		// If only messages of unavailable queues remain, the lane continues with the other queues.
+		// wakeLocked sets redoDue again for the retry.
+		i := slices.IndexFunc(l.redo, isAvailable)
+		l.redoDue = i >= 0
+		if i < 0 {
+			return
+		}
+
+		d.g.waiting.Store(true) // set first, because the member may gain room at any time
+		if free, _ := l.owner.Room(); free == 0 {
+			return
+		}
+
+		at := l.redo[i].at
+		d.g.mu.Unlock()
+		rec, ok := d.fetch(at)
+		d.g.mu.Lock()
+
+		// During the read, the lane may have moved, or an older message may have been returned,
+		// which has to go first. i is still in range, because only the task removes messages from
+		// l.redo.
+		if !ok || !d.mayRedeliverLocked(u, l) || l.redo[i].at != at {
+			continue
+		}
+		l.stuck = !d.redeliverLocked(l, at, rec)
+		if !l.stuck {
+			l.redo, d.g.dirty = removeNearFront(l.redo, i), true
 		}
 	}
+}
+
+// mayRedeliverLocked reports whether l is still the lane of unit u, and may have a returned message
+// that its member can take.
+func (d *byTopic) mayRedeliverLocked(u int, l *lane) bool {
+	isCurrent := d.isCurrentLocked() && d.lanes[u] == l
+	return isCurrent && l.redoDue && l.isOpen() && !l.stuck
 }
 
 // redeliverLocked handles a lane's oldest returned message. It returns false if it has to wait.

@@ -37,39 +37,59 @@ type offerExchange struct {
 // readPeersLocked applies the offers and answers in the assignment that was just read.
 func (g *Group) readPeersLocked() {
 	x, lineup := &g.exchange, g.declined.lineup.Load()
-	mine, theirs, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
-	x.inbox = nil
 	if x.reports != g.part.reports { // messages may have passed their barrier
 		g.reviewSoonLocked()
 	}
+
+	// Each report replaces the previous one, so this state is rebuilt from the latest reports. That
+	// forgets the tickets and lineups that no node mentions any longer.
+	ownAnswers, peerAnswers, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
+	x.inbox = nil
 	for _, p := range g.part.share.Peers {
-		if p.Exchange == nil {
+		report := p.Exchange
+		if report == nil {
 			continue
 		}
-		for _, ticket := range p.Exchange.Taken {
-			theirs[ticket] = true
+
+		// A message stays taken even if the node has left or died since. Otherwise this node would
+		// offer it again, and it could be delivered twice.
+		for _, ticket := range report.Taken {
+			peerAnswers[ticket] = true
 		}
 		if !p.Present {
 			continue
 		}
-		for _, ticket := range p.Exchange.Refused {
-			theirs[ticket] = false
+		for _, ticket := range report.Refused {
+			peerAnswers[ticket] = false
 		}
-		members[p.Exchange.Lineup] = p.Exchange.Members
-		if p.Exchange.Members == nil {
-			members[p.Exchange.Lineup] = x.members[p.Exchange.Lineup]
+
+		// An entry marks the lineup as valid. Only a report with refusals lists the members.
+		members[report.Lineup] = report.Members
+		if report.Members == nil {
+			members[report.Lineup] = x.members[report.Lineup]
 		}
-		for _, o := range p.Exchange.Offers {
-			if took, answered := x.answers[o.Ticket]; answered {
-				mine[o.Ticket] = took
-			} else if o.Lineup == lineup {
-				x.inbox = append(x.inbox, o)
-			}
+
+		x.readOffersLocked(report.Offers, lineup, ownAnswers)
+		if report.Waiting && len(g.members) > 0 {
+			g.dirty = true // the peer is waiting for a report from this node
 		}
-		g.dirty = g.dirty || (p.Exchange.Waiting && len(g.members) > 0)
 	}
-	x.answers, x.members, x.reports = mine, members, g.part.reports
-	g.applyAnswersLocked(theirs)
+
+	x.answers, x.members, x.reports = ownAnswers, members, g.part.reports
+	g.applyAnswersLocked(peerAnswers)
+}
+
+// readOffersLocked adds a peer's new offers for the given lineup to the inbox, and copies the
+// answers to its other offers into kept. A peer repeats an offer until it has read the answer, so
+// the message would be dispatched again if the answer were forgotten before that.
+func (x *offerExchange) readOffersLocked(offers []store.ShareOffer, lineup uint64, kept map[uint64]bool) {
+	for _, o := range offers {
+		if took, answered := x.answers[o.Ticket]; answered {
+			kept[o.Ticket] = took
+		} else if o.Lineup == lineup {
+			x.inbox = append(x.inbox, o)
+		}
+	}
 }
 
 // applyAnswersLocked ends the offers of this node that have been answered or are invalid.

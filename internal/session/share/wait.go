@@ -71,9 +71,12 @@ func (d *roundRobin) findWaitLocked(s *waiting.Search) {
 }
 
 func (d *byTopic) findWaitLocked(s *waiting.Search) {
+	// Each match is older than the previous one, so the last match is the oldest message.
 	var slowest *lane
 	for u, l := range d.each {
-		if (s.Topic == "" || u == store.TopicUnitOf(s.Topic)) && s.Unread(l.cursors) {
+		// All lanes read the same queues, but only the cursors of its own lane delay a topic.
+		hasTopic := s.Topic == "" || u == store.TopicUnitOf(s.Topic)
+		if hasTopic && s.Unread(l.cursors) {
 			slowest = l
 		}
 		for _, r := range l.redo {
@@ -82,10 +85,17 @@ func (d *byTopic) findWaitLocked(s *waiting.Search) {
 			}
 		}
 	}
-	switch l := slowest; {
-	case l == nil:
+	if slowest != nil {
+		d.explainLaneLocked(s, slowest)
+	}
+}
+
+// explainLaneLocked sets the cause for a message that l has yet to send.
+func (d *byTopic) explainLaneLocked(s *waiting.Search, l *lane) {
+	switch {
 	case l.held > 0:
 		s.Cause = waiting.OfflineMember
+		// max makes the result independent of the map's order, and prefers a known client to "".
 		for at, client := range d.held {
 			if d.flights[at].lane == l {
 				s.Client = max(s.Client, client)
@@ -93,9 +103,9 @@ func (d *byTopic) findWaitLocked(s *waiting.Search) {
 		}
 	case l.isOpen():
 		d.g.explainUnsentLocked(s, l.owner.member)
-	case l.inflight == 0: // the node is releasing it
+	case l.inflight == 0: // the node is releasing the lane
 		s.Cause = waiting.Assignment
-	default: // it moves once its messages are acknowledged
+	default: // the lane moves once its messages are acknowledged
 		s.Cause = waiting.Acknowledgment
 		if l.owner != nil {
 			s.Client = l.owner.ID()
