@@ -213,28 +213,29 @@ func (p *partition) publishDue() {
 // readPage returns up to limit messages that are due and not held, and updates p.next.
 func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 	from, now := p.next-lookBack, p.opts.Now().UnixMilli()
-	first, bytes, skipped := int64(math.MaxInt64), int64(0), 0
+	firstPending, bytes, skipped := int64(math.MaxInt64), int64(0), 0
 	if p.after != "" {
-		first = p.next // the held messages before that key are still pending
+		firstPending = p.next // the held messages before that key are still pending
 	}
 
-	err = p.opts.Store.EachDelayed(store.DelayedQuery{From: from, After: p.after, Partial: true}, func(d *store.Delayed) bool {
-		if d.Due <= now && (d.Awaited || !p.contains(d)) {
-			return true
-		}
-		first = min(first, d.Due)
+	err = p.opts.Store.EachDelayed(store.DelayedQuery{From: from, After: p.after, Partial: true}, func(d *store.Delayed) (more bool) {
+		// The first message that is not due ends the read, even if it is in another partition. No
+		// later message is due before it, so it is a safe bound for p.next.
 		if d.Due > now {
+			firstPending = min(firstPending, d.Due)
 			return false
 		}
+		// An awaited message is spent, but must not be removed yet. A rescan finds it again.
+		if d.Awaited || !p.contains(d) {
+			return true
+		}
+
+		// A message that is skipped below still counts, or later reads would begin after it.
+		firstPending = min(firstPending, d.Due)
 		if d.Spent && !p.isLeftBehind(d) {
 			return true
 		}
-		if d.Unavailable {
-			p.hold(d, nil)
-		} else if p.awaitsTakeover(d, now) {
-			p.held[p.streamOf(d)] = true
-		}
-		if p.held[p.streamOf(d)] {
+		if p.holdIfBlocked(d, now) {
 			skipped++
 			// Recent messages are always read again, because they may still get a predecessor.
 			if skipped >= maxSkipped && d.Due < now-lookBack {
@@ -242,6 +243,7 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 			}
 			return p.opts.Store.Clustered() // otherwise, there is only one stream
 		}
+
 		page, bytes = append(page, d), bytes+d.Size()
 		return len(page) < limit && bytes < maxPageBytes
 	})
@@ -249,15 +251,28 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 		return nil, err
 	}
 
-	added := p.takeEarliest()
-	p.next = min(first, added)
+	// A message may have been added with a due time that this read did not cover. The page could
+	// overtake that message, so it is discarded, and the next tick reads from the new p.next.
+	earliestAdded := p.takeEarliest()
+	p.next = min(firstPending, earliestAdded)
 	if p.after != "" {
 		_, from, _ = store.SplitDelayedKey(p.after)
 	}
-	if added <= from {
-		return nil, nil // the page may lack a predecessor, so the next tick reads it again
+	if earliestAdded <= from {
+		return nil, nil
 	}
 	return page, nil
+}
+
+// holdIfBlocked holds the stream of a due message that this node cannot publish now. It reports
+// whether the stream is held, because of this message or an earlier one.
+func (p *partition) holdIfBlocked(d *store.Delayed, now int64) (held bool) {
+	if d.Unavailable {
+		p.hold(d, nil)
+	} else if p.awaitsTakeover(d, now) {
+		p.held[p.streamOf(d)] = true // hold would restart the timeout of the takeover
+	}
+	return p.held[p.streamOf(d)]
 }
 
 // publishPage publishes the messages in order, and then removes them.

@@ -37,37 +37,53 @@ func (p *Publisher) Await(client string) error {
 		if w == nil && len(earlier) == 0 {
 			return nil
 		}
+
+		// One timeout covers all wills. It starts only here, because most clients have none.
 		if timeout == nil {
 			timeout = time.After(willTimeout)
 		}
-		var done <-chan struct{}
-		var again <-chan time.Time
-		switch {
-		case w != nil:
-			done = w.done
-		case earlier[0].Busy:
-			again = time.After(poll)
-		default:
+
+		// The CONNECT publishes the next will itself, because PublishDue may have a long backlog.
+		if w == nil && !earlier[0].Busy {
 			w = p.beginWillForConnect(earlier[0])
 			if w == nil {
 				return ErrStopping
 			}
-			done = w.done
 		}
-		select {
-		case <-done:
-			if err := p.discardIfFull(client, w); err != nil {
-				return err
-			}
-		case <-again:
-		case <-timeout:
-			if p.opts.KeepWaiting == nil || !p.opts.KeepWaiting() {
-				return ErrTimeout
-			}
-			timeout = nil
-		case <-p.opts.Stop:
-			return ErrStopping
+
+		timedOut, err := p.awaitWill(client, w, poll, timeout)
+		switch {
+		case err != nil:
+			return err
+		case !timedOut:
+		case p.opts.KeepWaiting != nil && p.opts.KeepWaiting():
+			timeout = nil // the next iteration starts a new one
+		default:
+			return ErrTimeout
 		}
+	}
+}
+
+// awaitWill waits for the result of w. w is nil if the will is store.PendingWill.Busy. Nothing
+// signals the end of such a will, so awaitWill then only waits until it is time to poll again.
+func (p *Publisher) awaitWill(client string, w *willInFlight, poll time.Duration, timeout <-chan time.Time) (timedOut bool, err error) {
+	var done <-chan struct{}
+	var again <-chan time.Time
+	if w != nil {
+		done = w.done
+	} else {
+		again = time.After(poll)
+	}
+
+	select {
+	case <-done:
+		return false, p.discardIfFull(client, w)
+	case <-again:
+		return false, nil
+	case <-timeout:
+		return true, nil
+	case <-p.opts.Stop:
+		return false, ErrStopping
 	}
 }
 

@@ -151,7 +151,7 @@ func (p *Publisher) first(client string) *willInFlight {
 // which the next call should begin. Refused wills thus neither keep the node busy nor block the
 // wills behind them.
 func (p *Publisher) PublishDue(from string, end <-chan struct{}) string {
-	failures := p.failures.Load()
+	failuresBefore := p.failures.Load()
 	for {
 		list, next, err := p.opts.Store.PendingWills(p.opts.Now(), from, maxListed)
 		if err != nil {
@@ -160,25 +160,35 @@ func (p *Publisher) PublishDue(from string, end <-chan struct{}) string {
 			}
 			return ""
 		}
-
-		for _, o := range list {
-			// the client may still reconnect, or another node may publish the will
-			if o.Stopped && p.InGrace() {
-				continue
-			}
-			select {
-			case p.slots <- struct{}{}:
-				p.beginPendingWill(o)
-			case <-end:
-				return ""
-			}
+		if !p.beginPage(list, end) {
+			return ""
 		}
 
-		if next == "" || p.failures.Load() != failures {
+		// The wills are published concurrently, so a refusal may show only after a later page.
+		anyRefused := p.failures.Load() != failuresBefore
+		if next == "" || anyRefused {
 			return next
 		}
 		from = next
 	}
+}
+
+// beginPage starts to publish the given wills, and waits for a free slot before each one. It
+// returns false if end is closed first.
+func (p *Publisher) beginPage(list []store.PendingWill, end <-chan struct{}) bool {
+	for _, o := range list {
+		// the client may still reconnect, or another node may publish the will
+		if o.Stopped && p.InGrace() {
+			continue
+		}
+		select {
+		case p.slots <- struct{}{}:
+			p.beginPendingWill(o)
+		case <-end:
+			return false
+		}
+	}
+	return true
 }
 
 // beginPendingWill starts to publish a will, unless it is in flight already. The caller has taken a
