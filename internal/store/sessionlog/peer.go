@@ -46,12 +46,16 @@ type peer struct {
 //	8	queues that move to another broker, which does not affect validation
 //	9	quotas of units in all groups, and the store.Channel, which do not affect validation
 const (
-	rules         = 9
-	snapshotRules = 6
-	orderRules    = 7
-	moveRules     = 8
-	quotaRules    = 9
-	channelRules  = 9
+	rules = 9
+
+	partialHistoryRules = 1
+	stateRequestRules   = 4
+	secondBaseRules     = 5
+	snapshotRules       = 6
+	orderRules          = 7
+	moveRules           = 8
+	quotaRules          = 9
+	channelRules        = 9
 )
 
 // maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
