@@ -288,19 +288,24 @@ func sortByKey(list []*chain) []*chain {
 }
 
 // advance drives the chain's state machine. It sends the next record unless one is in flight or the
-// queue is not ready, and it deletes the chain if there is nothing left to do.
+// queue is not ready, and it deletes the chain if there is nothing left to do. mu must be held.
 func (w *writer) advance(ch *chain, e *effects) {
 	if ch.role != roleHandingOff {
 		w.submitNextConnect(ch, e)
 	}
+	// In both cases, the base for the next record is not known yet.
 	if ch.inFlight != nil || !w.local[ch.q].ready {
 		return
 	}
+
+	// Any other record would build on the outdated state, and make the saved state look older.
 	if ch.lostState != nil {
 		w.send(ch, kindState, ch.lostState, nil, e)
 		ch.lostState = nil
 		return
 	}
+
+	// Any node may write these records, so they must not wait for a role.
 	if w.sendWithdrawal(ch, e) {
 		return
 	}
@@ -308,22 +313,11 @@ func (w *writer) advance(ch *chain, e *effects) {
 		w.sendWills(ch, e)
 		return
 	}
+
 	switch ch.role {
 	case roleConnecting:
-		switch {
-		// drop the abandoned request, because its connect record could disconnect a later
-		// connection
-		case ch.request.abandoned && ch.restore == nil:
-			ch.request, ch.role = nil, roleOutsider
-			w.reconcile(ch, e)
-			w.advance(ch, e)
-		case ch.head.shutdownWill && ch.head.last != none && ch.head.principal == ch.request.principal:
-			w.cancelShutdownWill(ch, e)
-		default:
-			w.send(ch, kindConnect, ch.request.body, nil, e)
-			ch.inFlight.request = ch.request
-		}
-	case roleWaiting:
+		w.advanceConnectLocked(ch, e)
+	case roleWaiting: // the previous owner's final record or forceTakeovers ends the wait
 	case roleReleasing:
 		if !w.sendRestore(ch, e) {
 			w.send(ch, kindLeft, nil, nil, e)
@@ -334,9 +328,28 @@ func (w *writer) advance(ch *chain, e *effects) {
 		w.rejectQueued(ch, func(it *queuedChange) bool { return it.isObsolete(w.local[ch.q].nodeID, &ch.head) }, e)
 		if len(ch.queued) > 0 {
 			w.sendChanges(ch, e)
-		} else if ch.role == roleOutsider {
+		} else if ch.role == roleOutsider { // an owner's chain stays to notice a takeover
 			delete(w.chains, ch.key)
 		}
+	}
+}
+
+// advanceConnectLocked is the step of advance for roleConnecting. mu must be held.
+func (w *writer) advanceConnectLocked(ch *chain, e *effects) {
+	h := &ch.head
+	switch {
+	// The connect record of an abandoned request could disconnect a later connection. It is sent
+	// only if the request has canceled a will, which this node restores as it releases the ID.
+	case ch.request.abandoned && ch.restore == nil:
+		ch.request, ch.role = nil, roleOutsider
+		w.reconcile(ch, e)
+		w.advance(ch, e)
+	// Another principal must not be able to suppress the will.
+	case h.shutdownWill && h.last != none && h.principal == ch.request.principal:
+		w.cancelShutdownWill(ch, e)
+	default:
+		w.send(ch, kindConnect, ch.request.body, nil, e)
+		ch.inFlight.request = ch.request
 	}
 }
 

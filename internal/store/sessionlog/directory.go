@@ -24,13 +24,11 @@ func (c *Core) Clients(q *store.ClientQuery) (found []store.ClientInfo, next str
 	for q := range self {
 		self[q] = c.nodeID(q)
 	}
-	// keys that start with a zero byte are groups (shareName) or hidden sessions
-	first := headKey(q.FirstID())
-	if q.After >= q.Prefix && q.After != "" {
-		first = append(headKey(q.After), 0)
-	}
+
+	// The scan covers the heads, because a client whose session ends with the connection may have
+	// nothing else in the view.
 	last, scanned := q.After, -1
-	err = kv.Range(c.db, first, kv.PrefixEnd(headKey(q.Prefix)), func(dbKey, value []byte) error {
+	err = kv.Range(c.db, firstHeadKey(q), kv.PrefixEnd(headKey(q.Prefix)), func(dbKey, value []byte) error {
 		if store.IsDelayedKey(dbKey[1:]) { // these keys sort after all client IDs
 			return kv.Stop
 		}
@@ -39,20 +37,23 @@ func (c *Core) Clients(q *store.ClientQuery) (found []store.ClientInfo, next str
 			next = last
 			return kv.Stop
 		}
-		last = string(dbKey[1:])
+		last = string(dbKey[1:]) // even if it is skipped, so that the next page makes progress
+
 		var h head
 		if err := h.decode(value); err != nil || h.tombstone {
 			return err
 		}
-		k := store.ClientInfo{Client: last, Principal: h.principal, ConnectedElsewhere: h.owner != 0 && h.owner != self[c.queueOf(last)]}
-		if k.ConnectedElsewhere {
-			k.Node = processes[h.owner]
+		k := store.ClientInfo{Client: last, Principal: h.principal}
+		isConnected := h.owner != 0
+		if isConnected && h.owner != self[c.queueOf(last)] {
+			k.ConnectedElsewhere, k.Node = true, processes[h.owner]
 		}
 		if err := c.describeClient(&k, q.WithFilters); err != nil {
 			return err
 		}
-		// skip the clients that have only a pending will left
-		if k.Persistent || h.owner != 0 || store.KindOf(last) == store.KindEvent {
+
+		// Skip a client that has only a pending will left, unless that will is a stored event.
+		if k.Persistent || isConnected || store.KindOf(last) == store.KindEvent {
 			found = append(found, k)
 		}
 		return nil
@@ -61,6 +62,15 @@ func (c *Core) Clients(q *store.ClientQuery) (found []store.ClientInfo, next str
 		return nil, "", err
 	}
 	return found, next, nil
+}
+
+// firstHeadKey returns the database key at which the page for q starts.
+func firstHeadKey(q *store.ClientQuery) []byte {
+	if q.After != "" && q.After >= q.Prefix {
+		return append(headKey(q.After), 0) // the lowest key that sorts after it
+	}
+	// FirstID skips the keys that start with a zero byte: groups (shareName) and hidden sessions.
+	return headKey(q.FirstID())
 }
 
 // describeClient completes k, whose Client field is set, from the client's stored session.

@@ -191,22 +191,15 @@ func (x *txn) head(key string) (*head, error) {
 
 // put stores h as the key's head and updates the indexes. prev is the previous head, or nil.
 func (x *txn) put(key string, prev, h *head) error {
-	if prev != nil && prev.owner != h.owner && prev.owner != 0 {
-		if err := x.Delete(numberKey(keyOwned, x.q, prev.owner, key)); err != nil {
-			return err
-		}
-	}
-	if h.owner != 0 && (prev == nil || prev.owner != h.owner) {
-		if err := x.addPeer(h.owner); err != nil {
-			return err
-		}
-		if err := x.Set(numberKey(keyOwned, x.q, h.owner, key), nil); err != nil {
-			return err
-		}
+	if err := x.indexOwner(key, prev, h); err != nil {
+		return err
 	}
 	if err := x.indexPendingWills(key, prev.hasDueWill(), h.hasDueWill()); err != nil {
 		return err
 	}
+
+	// A claimant that is missing from the node table would count as dead (mayPublish), so another
+	// node would publish the same will.
 	for i := range h.wills {
 		if by := h.wills[i].claimant; by != 0 && !prev.claimedBy(by) {
 			if err := x.addPeer(by); err != nil {
@@ -214,17 +207,52 @@ func (x *txn) put(key string, prev, h *head) error {
 			}
 		}
 	}
+
+	if err := x.indexTombstone(key, prev, h); err != nil {
+		return err
+	}
+	return x.Set(headKey(key), h.encode(nil))
+}
+
+// indexOwner moves a key to its new owner in the index with which a fence finds the keys to
+// release. prev may be nil.
+func (x *txn) indexOwner(key string, prev, h *head) error {
+	var oldOwner uint64
+	if prev != nil {
+		oldOwner = prev.owner
+	}
+	if oldOwner == h.owner {
+		return nil
+	}
+
+	if oldOwner != 0 {
+		if err := x.Delete(numberKey(keyOwned, x.q, oldOwner, key)); err != nil {
+			return err
+		}
+	}
+	if h.owner == 0 {
+		return nil
+	}
+	// An owner that dies before its first heartbeat would otherwise never be fenced.
+	if err := x.addPeer(h.owner); err != nil {
+		return err
+	}
+	return x.Set(numberKey(keyOwned, x.q, h.owner, key), nil)
+}
+
+// indexTombstone updates the index of the tombstones by time. prev may be nil. The old entry must
+// go even if the key remains a tombstone, because purgeTombstones deletes the head of an expired
+// entry without looking at it.
+func (x *txn) indexTombstone(key string, prev, h *head) error {
 	if prev != nil && prev.tombstone {
 		if err := x.Delete(numberKey(keyTombstone, x.q, uint64(prev.time), key)); err != nil {
 			return err
 		}
 	}
-	if h.tombstone {
-		if err := x.Set(numberKey(keyTombstone, x.q, uint64(h.time), key), nil); err != nil {
-			return err
-		}
+	if !h.tombstone {
+		return nil
 	}
-	return x.Set(headKey(key), h.encode(nil))
+	return x.Set(numberKey(keyTombstone, x.q, uint64(h.time), key), nil)
 }
 
 // indexPendingWills adds a key to the index of keys with a due will, or removes it.

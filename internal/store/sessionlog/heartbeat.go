@@ -105,35 +105,25 @@ func (qu *queue) tick(now time.Time, e *effects) {
 // Next returns, in which case the caller continues reading at that offset.
 func (c *Core) Begin(q int) error {
 	var e effects
-	defer e.run(c.env)
+	defer e.run(c.env) // after update has released readMu
 	qu := &c.queues[q]
 	return qu.update(func() error {
-		s, end := &qu.snapshots, qu.next
-		if s.skip.isLookingAhead() {
-			end = s.skip.next
-		}
-		if err := qu.cancelSkipLocked(); err != nil {
+		atEnd, err := qu.endSearchLocked()
+		if err != nil || !atEnd {
 			return err
 		}
-		// the log ends before the offset that was passed to Seek
-		if s.status == seeking || s.status == loading {
-			if err := qu.clearLocked(s.first, keepNothing); err != nil {
-				return err
-			}
-		}
-		if s.status == unread {
-			qu.readFromStartLocked()
-		}
-		if qu.next != end {
-			return nil
-		}
+
+		s := &qu.snapshots
 		qu.atEnd, s.heartbeatsAlone = true, 0
+		// Without the queue's state, a returning client would get an empty session. The node still
+		// appends heartbeats, which ask the other nodes for a snapshot.
 		if s.status.awaitsSnapshot() {
 			c.refuseQueue(q)
 			c.log.Warn("the session log has no usable snapshot; waiting for one", "queue", q,
 				"hint", "persistent sessions in this queue are refused until it arrives, usually within seconds")
 			return nil
 		}
+
 		qu.startServingLocked()
 		s.served = true
 		if err := c.resumeQueue(q, &e); err != nil {
@@ -141,6 +131,30 @@ func (c *Core) Begin(q int) error {
 		}
 		return qu.loadSharesLocked(&e)
 	})
+}
+
+// endSearchLocked gives up any snapshot that this node is still looking for or loading, because the
+// reader has reached the end of the queue. It reports whether the state is at that end too.
+// Otherwise the state lacks records, and the reader has to go back for them. readMu must be held.
+func (qu *queue) endSearchLocked() (atEnd bool, err error) {
+	s, end := &qu.snapshots, qu.next
+	if s.skip.isLookingAhead() { // the reader is ahead of the state
+		end = s.skip.next
+	}
+	if err := qu.cancelSkipLocked(); err != nil {
+		return false, err
+	}
+
+	// The log ends before the offset that was passed to Seek, so the snapshot may be incomplete.
+	if s.status == seeking || s.status == loading {
+		if err := qu.clearLocked(s.first, keepNothing); err != nil {
+			return false, err
+		}
+	}
+	if s.status == unread { // also after clearLocked
+		qu.readFromStartLocked()
+	}
+	return qu.next == end, nil
 }
 
 // startServingLocked marks the queue as served by this node. readMu must be held.

@@ -15,37 +15,53 @@ import (
 // queues (process.go). Unlike Nodes, Members uses another queue while the first is unavailable.
 func (c *Core) Members() (all []store.NodeRecord, current bool) {
 	var chosen nodeTable
-	fences := map[uint64]peer{}        // by process ID
-	timeouts := map[uint64]time.Time{} // by run
+	fences := fenceSummary{byProcess: map[uint64]peer{}, lastTimeout: map[uint64]time.Time{}}
 	for q := range c.queues {
 		table := c.queues[q].copyNodeTable()
-		if q == 0 || (!chosen.current && table.readAt.After(chosen.readAt)) {
+		// A current table is kept, or the IDs would change with whichever queue was read last.
+		isBetter := !chosen.current && table.readAt.After(chosen.readAt)
+		if q == 0 || isBetter {
 			chosen = table
 		}
-		for _, p := range table.peers {
-			if p.fate != store.NodeAlive && fences[p.process].fate != store.NodeLeft {
-				fences[p.process] = p
-			}
-			if run := store.RunOf(p.process); p.fate == store.NodeDead && p.fencedAt.After(timeouts[run]) {
-				timeouts[run] = p.fencedAt
-			}
-		}
+		fences.add(table.peers)
 	}
 
 	for _, p := range chosen.peers {
-		if fence, found := fences[p.process]; found && c.overrules(&fence, &p) {
+		if fence, found := fences.byProcess[p.process]; found && c.overrules(&fence, &p) {
 			p.fate, p.fencedAt = fence.fate, fence.fencedAt
 		}
 		if p.fenced && p.fate == store.NodeAlive { // a stored view does not say who fenced a node
 			p.fate = store.NodeLeft
 		}
+		tooOld := p.last != none && p.rules < channelRules // only a heartbeat shows the version
 		all = append(all, store.NodeRecord{
-			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: p.last != none && p.rules < channelRules,
-			TimedOut: timeouts[store.RunOf(p.process)],
+			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: tooOld,
+			TimedOut: fences.lastTimeout[store.RunOf(p.process)],
 		})
 	}
 	slices.SortFunc(all, func(a, b store.NodeRecord) int { return cmp.Compare(a.ID, b.ID) })
 	return all, chosen.current
+}
+
+// fenceSummary combines the fences that this node has read in all queues.
+type fenceSummary struct {
+	byProcess   map[uint64]peer
+	lastTimeout map[uint64]time.Time // by run, because a fenced process continues under a new ID
+}
+
+// add includes the node table of one queue.
+func (s *fenceSummary) add(peers []peer) {
+	for _, p := range peers {
+		// A node that has left still times out in the queues that it could not reach. That must not
+		// make its shutdown look like a crash.
+		hasLeft := s.byProcess[p.process].fate == store.NodeLeft
+		if p.fate != store.NodeAlive && !hasLeft {
+			s.byProcess[p.process] = p
+		}
+		if run := store.RunOf(p.process); p.fate == store.NodeDead && p.fencedAt.After(s.lastTimeout[run]) {
+			s.lastTimeout[run] = p.fencedAt
+		}
+	}
 }
 
 // IsCurrent reports whether this node reads its own heartbeats in every queue. Otherwise, its view

@@ -136,36 +136,57 @@ func (qu *queue) checkMigrationLocked(now time.Time) error {
 	if qu.snapshots.status != migrating || qu.opts.Finalize {
 		return nil
 	}
+	// A node of version 0.3 is already serving these clients, and would write the reset itself.
+	if qu.hearsGuessingNodeLocked(now) {
+		return nil
+	}
+
+	listed, count, err := qu.findUnrecoveredKeysLocked()
+	if err != nil || count == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: RocketMQ has deleted the history of %d clients or groups in queue %d, including %.200q; "+
+		"first start a node that has its old dataDir, or set finalizeUpgrade=true to continue without them",
+		ErrUpgrade, count, qu.number, listed)
+}
+
+// hearsGuessingNodeLocked reports whether a node of version 0.3 is running. That takes a recent
+// heartbeat, because a node that has crashed may not have been fenced. readMu must be held.
+func (qu *queue) hearsGuessingNodeLocked(now time.Time) bool {
 	for node, a := range qu.snapshots.others {
-		// a node of version 0.3 is already serving these clients, and would write the reset itself
-		if p := qu.peers[node]; p != nil && !p.fenced && p.rules == snapshotRules && now.Sub(a.readAt) < qu.opts.FenceAfter/2 {
-			return nil
+		p := qu.peers[node]
+		isGuessingNode := p != nil && !p.fenced && p.rules == snapshotRules
+		if isGuessingNode && now.Sub(a.readAt) < qu.opts.FenceAfter/2 {
+			return true
 		}
 	}
-	var listed []string
-	unknown := 0
-	err := kv.Each(qu.view.db, queueKey(keyTombstone, uint16(qu.number)), func(dbKey, _ []byte) error {
+	return false
+}
+
+// findUnrecoveredKeysLocked counts the keys of which the migration has seen records but has no
+// state, and lists up to maxListedKeys of them. readMu must be held.
+func (qu *queue) findUnrecoveredKeysLocked() (listed []string, count int, err error) {
+	err = kv.Each(qu.view.db, queueKey(keyTombstone, uint16(qu.number)), func(dbKey, _ []byte) error {
+		// putUncertain stores such a key as a tombstone. Unlike a deleted key, it has no accepted
+		// record.
 		_, key := splitNumber(dbKey)
 		h, err := qu.view.headOf(key)
 		if err != nil || h.last != none {
 			return err
 		}
+		// A key with a saved state is not lost, because the repair restores it after the reset.
 		if saved, err := qu.view.savedStateOf(qu.number, key); err != nil || saved != nil {
 			return err
 		}
+
 		if filter, ok := shareFilter(key); ok {
 			key = filter
 		}
-		unknown++
-		if unknown <= maxListedKeys {
+		count++
+		if count <= maxListedKeys {
 			listed = append(listed, key)
 		}
 		return nil
 	})
-	if err != nil || unknown == 0 {
-		return err
-	}
-	return fmt.Errorf("%w: RocketMQ has deleted the history of %d clients or groups in queue %d, including %.200q; "+
-		"first start a node that has its old dataDir, or set finalizeUpgrade=true to continue without them",
-		ErrUpgrade, unknown, qu.number, listed)
+	return listed, count, err
 }

@@ -44,30 +44,39 @@ func processOf(r *record) uint64 {
 // another. A live node whose process is not known yet is assumed to belong to such a process. f is
 // called for each live node ID that is found. Every queue's readMu must be held.
 func (qs queueSet) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (found bool) {
-	dead := map[uint64]bool{}
+	fenced := qs.fencedProcessesLocked()
+	for q := range qs {
+		// f may append fences, whose order must be deterministic for the simulation.
+		for _, node := range slices.Sorted(maps.Keys(qs[q].peers)) {
+			p := qs[q].peers[node]
+			mayBeFencedElsewhere := p.process == 0 || fenced[p.process]
+			if !p.fenced && mayBeFencedElsewhere {
+				found = true
+				f(q, node, p)
+			}
+		}
+	}
+	return found
+}
+
+// fencedProcessesLocked returns the IDs of the processes that are fenced in at least one queue.
+// Every queue's readMu must be held.
+func (qs queueSet) fencedProcessesLocked() map[uint64]bool {
+	fenced := map[uint64]bool{}
 	for q := range qs {
 		for node, p := range qs[q].peers {
-			process := p.process
 			// A node that cannot reach a restored queue holds units there without any heartbeat.
+			// Only the old node table then names its process, which may still be delivering.
+			process := p.process
 			if before := qs[q].lostPeers[node]; process == 0 && before != nil {
 				process = before.process
 			}
 			if p.fenced && process != 0 {
-				dead[process] = true
+				fenced[process] = true
 			}
 		}
 	}
-	for q := range qs {
-		for _, node := range slices.Sorted(maps.Keys(qs[q].peers)) {
-			p := qs[q].peers[node]
-			if p.fenced || (p.process != 0 && !dead[p.process]) {
-				continue
-			}
-			found = true
-			f(q, node, p)
-		}
-	}
-	return found
+	return fenced
 }
 
 // fenceEverywhereLocked fences each partly fenced process in the queues where it is still alive,

@@ -146,16 +146,18 @@ func (qu *queue) applyLocked(entries []Entry, next int64, bookmark []byte) ([]re
 	}
 	x := qu.beginTxnLocked()
 	defer x.Close()
+
 	read := make([]readRecord, 0, len(entries))
-	writes := false // this node's own begin record was accepted, so it must write the snapshot
-	purgeAt := int64(0)
+	beganOwnSnapshot := false
+	purgeAt := int64(0) // the log time by which tombstones expire
 	for i := 0; i < len(entries) && qu.snapshots.status != superseded; i++ {
 		en := &entries[i]
-		if en.Offset < qu.next {
+		if en.Offset < qu.next { // the state already includes this record
 			continue
 		}
 		qu.stats.Read.Add(1)
 		qu.clock = max(qu.clock, en.Time)
+
 		var rec readRecord
 		if err := rec.parse(en.Data); err != nil {
 			qu.skipUnreadable(en.Offset, err)
@@ -165,34 +167,49 @@ func (qu *queue) applyLocked(entries []Entry, next int64, bookmark []byte) ([]re
 		if err := qu.applyRecordLocked(x, &rec); err != nil {
 			return nil, fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, qu.number, err)
 		}
-		if rec.kind == kindHeartbeat && qu.atEnd {
+
+		if rec.kind == kindHeartbeat && qu.atEnd { // an old heartbeat says nothing about a clock
 			qu.noteClocksLocked(rec.node, en, x.now)
 		}
-		writes = writes || (rec.beginsSnapshot && rec.mine)
+		beganOwnSnapshot = beganOwnSnapshot || (rec.beginsSnapshot && rec.mine)
 		read = append(read, rec)
-		// While no node serves clients, a migration keeps the keys that it cannot recover.
-		if qu.snapshots.status != migrating || (rec.kind != kindHeartbeat && rec.kind != kindFence) {
+
+		// A migration marks the keys that it cannot recover as tombstones. While no node serves
+		// clients, heartbeats must not expire them, or checkMigrationLocked would miss the loss.
+		if qu.snapshots.status != migrating || !rec.isAboutNode() {
 			purgeAt = qu.clock
 		}
 	}
+
 	if err := qu.purgeTombstonesLocked(x, purgeAt, len(entries)); err != nil {
 		return nil, err
 	}
 	qu.countDroppedWills(x)
-	qu.next, qu.bookmark = next, bookmark
-	if s := &qu.snapshots; s.status == superseded || next <= s.latest.end {
-		// The state either does not match this offset, or depends on an end record that a
-		// truncation could still remove. Without a bookmark, the reader starts over after a restart
-		// or a reconnect.
-		qu.bookmark = nil
-	}
+	qu.setNextLocked(next, bookmark)
 	if err := qu.commit(x); err != nil {
 		return nil, err
 	}
-	if writes && qu.atEnd {
+
+	// Read ends a batch after a begin record, so the view now has exactly the state that the
+	// snapshot must contain. The next batch would change it.
+	if beganOwnSnapshot && qu.atEnd {
 		return read, qu.startWriterLocked()
 	}
 	return read, nil
+}
+
+// setNextLocked records the position after a batch. It drops the bookmark if the state must not be
+// continued from there, so that the reader starts over after a restart or a reconnect. readMu must
+// be held.
+func (qu *queue) setNextLocked(next int64, bookmark []byte) {
+	qu.next, qu.bookmark = next, bookmark
+
+	stoppedEarly := qu.snapshots.status == superseded // the state may not match next
+	// The state is from a snapshot whose end record a truncation could still remove unnoticed.
+	precedesSnapshotEnd := next <= qu.snapshots.latest.end
+	if stoppedEarly || precedesSnapshotEnd {
+		qu.bookmark = nil
+	}
 }
 
 func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
@@ -216,7 +233,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	if rec.kind == kindHeartbeat {
 		qu.noteHeartbeatLocked(rec, x.now)
 	}
-	if rec.kind == kindHeartbeat || rec.kind == kindFence {
+	if rec.isAboutNode() {
 		qu.hasOlderPeers.Store(anyPeerBefore(qu.peers, orderRules))
 	}
 	if rec.forked && qu.serving {

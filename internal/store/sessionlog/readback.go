@@ -23,45 +23,62 @@ func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	switch {
 	case rec.kind == kindSnapshot || rec.unsynced:
 		return
-	// The queue is being reread, and the chains catch up when it reaches the end
-	// (reopenChainsLocked).
+	// The queue is being reread, so acting on a record would mean acting on the past. The chains
+	// catch up when it reaches the end (reopenChainsLocked).
 	case !w.local[q].ready:
-		if ch := w.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq &&
-			ch.inFlight.readBack == nil {
+		// Only the first copy counts. A duplicate is rejected, and would hide the real outcome.
+		if ch := w.chains[rec.key]; ch.isWaitingFor(rec) && ch.inFlight.readBack == nil {
 			ch.inFlight.readBack = &rec.outcome
 		}
 		return
 	case rec.fencesSelf:
 		w.onFenced(q, rec.mine, e)
-		w.notifyGroups(rec, e)
-		return
 	case rec.kind == kindHeartbeat && rec.mine:
 		w.resendOvertaken(q, rec.seq, e)
+	case !rec.isAboutNode():
+		w.onKeyRecordLocked(q, rec, e)
 	}
-	defer w.notifyGroups(rec, e)
-	if rec.kind == kindHeartbeat || rec.kind == kindFence {
-		return
-	}
+	w.notifyGroups(rec, e) // heartbeats and fences can change groups too
+}
+
+// isWaitingFor reports whether rec is the chain's in-flight record. ch may be nil.
+func (ch *chain) isWaitingFor(rec *readRecord) bool {
+	return ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq
+}
+
+// onKeyRecordLocked handles a record of a client ID or group, whichever node wrote it. mu must be
+// held.
+func (w *writer) onKeyRecordLocked(q int, rec *readRecord, e *effects) {
 	ch := w.chains[rec.key]
-	own := ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq
+	awaited := ch.isWaitingFor(rec)
+
+	// The head comes first, because the steps below may send a record that uses it as its base.
 	if ch != nil && rec.accepted {
 		ch.head = *rec.after
-	} else if own { // rejected, because its base was outdated
+	} else if awaited { // it was rejected, and a retry with the same base could be too
 		ch.head = head{last: none}
 		if rec.before != nil {
 			ch.head = *rec.before
 		}
 	}
-	if own {
+
+	if awaited {
 		w.onReadBack(ch, &rec.outcome, e)
-	} else if h := rec.currentHead(); h != nil && h.owner == w.local[q].nodeID &&
-		((rec.kind == kindConnect && rec.accepted) || rec.kind == kindState) {
+	} else if h := rec.currentHead(); h != nil && h.owner == w.local[q].nodeID && rec.mayAssignOwner() {
 		w.releaseStray(rec.key, h, e)
 	}
+
+	// Those steps may have deleted the chain, which must then send nothing more.
 	if ch != nil && rec.accepted && w.chains[rec.key] == ch {
 		w.onAccepted(ch, rec, e)
 	}
 	w.notifySuperseded(q, rec, ch, e)
+}
+
+// mayAssignOwner reports whether rec can reveal an owner that no longer has the connection. That
+// applies to a late duplicate of a connect record, and to a state record, which repairs a loss.
+func (rec *readRecord) mayAssignOwner() bool {
+	return (rec.kind == kindConnect && rec.accepted) || rec.kind == kindState
 }
 
 // notifySuperseded schedules the call to Options.Superseded, if the record calls for one. ch may be
@@ -164,8 +181,10 @@ func (w *writer) onReadBack(ch *chain, o *outcome, e *effects) {
 		if ch.role == roleConnecting && f.request == ch.request {
 			w.onConnectReadBack(ch, o, e)
 		}
+	case f.kind == kindChanges && o.accepted:
+		w.onChangesAcceptedLocked(ch, f, e)
 	case f.kind == kindChanges:
-		w.onChangesReadBack(ch, f, o.accepted, e)
+		w.onChangesRejectedLocked(ch, f, e)
 	case f.kind == kindWill:
 		w.onWillsReadBack(ch, f, o.accepted, e)
 	case f.kind == kindFinal:
@@ -188,10 +207,25 @@ func (w *writer) onReadBack(ch *chain, o *outcome, e *effects) {
 	w.advance(ch, e)
 }
 
-// onChangesReadBack completes or retries the changes in a record that has been read back.
-func (w *writer) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, e *effects) {
+// onChangesAcceptedLocked completes the changes in an accepted record. mu must be held.
+func (w *writer) onChangesAcceptedLocked(ch *chain, f *inFlightRecord, e *effects) {
+	ended := false
+	for i := range f.items {
+		w.completeChange(&f.items[i], true, ch.key, e)
+		ended = ended || f.items[i].endsConnection()
+	}
+
+	// The end of the connection has released the client ID, so there is nothing left to hand off.
+	// In the other roles, a new connection may already be asking for the ID.
+	if ended && (ch.role == roleOwner || ch.role == roleHandingOff) {
+		ch.role = roleOutsider
+	}
+}
+
+// onChangesRejectedLocked retries or fails the changes in a rejected record. mu must be held.
+func (w *writer) onChangesRejectedLocked(ch *chain, f *inFlightRecord, e *effects) {
 	// No other record came first, so an immediate retry could be rejected forever.
-	if _, isGroup := shareFilter(ch.key); isGroup && !valid && f.base == ch.head.last {
+	if _, isGroup := shareFilter(ch.key); isGroup && f.base == ch.head.last {
 		err := fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrUnavailable)
 		for i := range f.items {
 			w.untrackPending(ch.q, &f.items[i])
@@ -199,28 +233,27 @@ func (w *writer) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, e *
 		}
 		return
 	}
-	// another node's record came first, but this node may still write
-	if !valid && !f.stale && w.mayChange(ch) {
+
+	// Another node's record came first, but this node may still write. The changes return to the
+	// front of the queue, which keeps them in order.
+	if !f.stale && w.mayChange(ch) {
 		ch.queued = append(f.items, ch.queued...)
 		return
 	}
-	ended := false
+
 	for i := range f.items {
 		it := &f.items[i]
-		ends := it.endsConnection()
-		if !valid && ch.role == roleHandingOff && ends {
+		// The end of the connection carries the position that the new owner is waiting for, so it
+		// is sent again as the final record.
+		if ch.role == roleHandingOff && it.endsConnection() {
 			ch.final = it
 			w.untrackPending(ch.q, it)
 			continue
 		}
-		w.completeChange(it, valid, ch.key, e)
-		ended = ended || ends
+		w.completeChange(it, false, ch.key, e)
 	}
-	// any changes queued after the rejected ones are stale too
-	if !valid && ch.role == roleOutsider {
+	// Any changes that were queued after the rejected ones are stale too.
+	if ch.role == roleOutsider {
 		w.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
-	}
-	if valid && ended && (ch.role == roleOwner || ch.role == roleHandingOff) {
-		ch.role = roleOutsider
 	}
 }

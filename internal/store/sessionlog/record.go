@@ -77,6 +77,9 @@ type record struct {
 	body []byte
 }
 
+// isAboutNode reports whether r changes the node table, so that r.key is no client ID or group.
+func (r *record) isAboutNode() bool { return r.kind == kindHeartbeat || r.kind == kindFence }
+
 // none stands for a missing offset, such as the base of a key's first record.
 const none int64 = -1
 

@@ -90,11 +90,13 @@ const (
 // clearLocked empties the state of the queue. from is the log's new first offset. readMu must be
 // held.
 func (qu *queue) clearLocked(from int64, keep keepMode) error {
+	// The chains stop first, or they would act on an incomplete view and on old records.
 	qu.writer.suspendQueue(qu.number)
 	keys, err := qu.view.keysOf(qu.number)
 	if err != nil {
 		return err
 	}
+
 	x := qu.beginTxnLocked()
 	defer x.Close()
 	x.rec = &view.Record{}
@@ -102,28 +104,17 @@ func (qu *queue) clearLocked(from int64, keep keepMode) error {
 		if err := qu.saveAndRemove(x, key, keep); err != nil {
 			return err
 		}
+		// Chunks bound the memory. After a crash, the queue is cleared again from the start.
 		if i%repairChunk == repairChunk-1 {
-			// after a crash, the queue is cleared again from the start
 			if err := x.Apply(); err != nil {
 				return err
 			}
 		}
 	}
-	// node IDs are specific to this queue, so other queues are unaffected
-	for node := range qu.peers {
-		if err := x.DeleteCheckpoint(int64(node)); err != nil {
-			return err
-		}
+	if err := x.deleteQueueTables(keep); err != nil {
+		return err
 	}
-	letters := []byte{keyOwned, keyTombstone, keyPeer, keyShare, keyDueWills, keyLate}
-	if keep == dropSaved {
-		letters = append(letters, keyRepair)
-	}
-	for _, letter := range letters {
-		if err := x.DeleteAll(queueKey(letter, uint16(qu.number))); err != nil {
-			return err
-		}
-	}
+
 	if qu.snapshots.skip != nil { // the records that delete these groups may be skipped
 		qu.watch.noteSharesLocked(x.shares, x.now)
 	}
@@ -135,43 +126,77 @@ func (qu *queue) clearLocked(from int64, keep keepMode) error {
 	qu.snapshots.closeWriter()
 	qu.snapshots = newSnapshots(from, qu.snapshots.phase)
 	qu.next, qu.origin, qu.firstTime, qu.clock, qu.lastPurge, qu.bookmark = from, 0, 0, 0, 0, nil
-	if keep == keepAll {
+	if keep == keepAll { // the restored groups may name nodes that the new log does not describe
 		qu.lostPeers = qu.peers
 	}
 	qu.peers, qu.heartbeats, qu.serving, qu.atEnd = map[uint64]*peer{}, heartbeats{}, false, false
 	return qu.commit(x)
 }
 
+// deleteQueueTables deletes what remains of a queue after its keys have been removed, such as its
+// node table and its indexes.
+func (x *txn) deleteQueueTables(keep keepMode) error {
+	// node IDs are specific to this queue, so other queues are unaffected
+	for node := range x.peers {
+		if err := x.DeleteCheckpoint(int64(node)); err != nil {
+			return err
+		}
+	}
+
+	letters := []byte{keyOwned, keyTombstone, keyPeer, keyShare, keyDueWills, keyLate}
+	if keep == dropSaved {
+		letters = append(letters, keyRepair)
+	}
+	for _, letter := range letters {
+		if err := x.DeleteAll(queueKey(letter, x.q)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // saveAndRemove removes a key from the view. If the keepMode requires it, the key's state is first
-// saved for repair, unless a newer state is already saved.
+// saved for repair. readMu must be held.
 func (qu *queue) saveAndRemove(x *txn, key string, keep keepMode) error {
 	h, err := qu.view.headOf(key)
 	if err != nil {
 		return err
 	}
-	if keep >= keepMissing && h.last != none && (!h.tombstone || qu.clock-h.time <= tombstoneTTL) {
-		kept, err := qu.view.savedStateOf(int(x.q), key)
-		if err != nil {
+
+	// A recent tombstone is saved too, or a log that has lost the deletion would revive the key.
+	isExpired := h.tombstone && qu.clock-h.time > tombstoneTTL
+	if keep >= keepMissing && h.last != none && !isExpired {
+		if err := qu.saveStateLocked(x, key, &h, keep); err != nil {
 			return err
 		}
-		if kept == nil || !kept.isNeeded(&h) {
-			body, err := stateOf(qu.view.db, int(x.q), key, &h)
-			if err != nil {
-				return err
-			}
-			r := savedState{h.last, h.versionTime(), body}
-			if keep == keepMissing {
-				r.time = 0
-			}
-			if err := x.Set(repairKey(x.q, key), r.encode()); err != nil {
-				return err
-			}
-		}
 	}
+
 	if err := x.removeAll(key); err != nil {
 		return err
 	}
 	return x.Delete(headKey(key))
+}
+
+// saveStateLocked saves the state of a key whose head is h. readMu must be held.
+func (qu *queue) saveStateLocked(x *txn, key string, h *head, keep keepMode) error {
+	earlier, err := qu.view.savedStateOf(int(x.q), key)
+	if err != nil {
+		return err
+	}
+	// An unfinished repair has yet to restore a newer state, of which this may be the only copy.
+	if earlier != nil && earlier.isNeeded(h) {
+		return nil
+	}
+
+	body, err := stateOf(qu.view.db, int(x.q), key, h)
+	if err != nil {
+		return err
+	}
+	r := savedState{h.last, h.versionTime(), body}
+	if keep == keepMissing {
+		r.time = 0 // any state that the log has then counts as newer
+	}
+	return x.Set(repairKey(x.q, key), r.encode())
 }
 
 func repairKey(q uint16, key string) []byte { return append(queueKey(keyRepair, q), key...) }
@@ -191,34 +216,53 @@ func (v *localView) savedStateOf(q int, key string) (*savedState, error) {
 func (w *writer) reopenChainsLocked(q int, e *effects) error {
 	chains := w.listChainsLocked(q)
 	for _, ch := range chains {
-		h, err := w.view.headOf(ch.key)
-		if err != nil {
+		if err := w.reloadChainLocked(ch, e); err != nil {
 			return err
 		}
-		known := ch.head
-		if f := ch.inFlight; f != nil && f.readBack != nil && f.readBack.accepted {
-			known = *f.readBack.after
-		}
-		ch.head = h
-		w.resumeInFlight(ch, e)
-		if h.last != none && h.versionTime() > known.versionTime() && (ch.role == roleOutsider || ch.role == roleConnecting) {
-			// another node may have served the client while the chain was not being updated
-			w.loseOwnership(ch, w.opts.Taken, e)
-		}
-		w.findLostLocked(ch)
 	}
+
+	// The keys without a chain may need a record too.
 	if err := w.repairSomeLocked(q, e); err != nil {
 		return err
 	}
 	if err := w.releaseStraysLocked(q, e); err != nil {
 		return err
 	}
+
 	for _, ch := range chains {
+		// A head that is about to change is reconciled when the record is read back. Doing so now
+		// would disconnect a client whose ownership the state record is going to restore.
 		if ch.inFlight == nil && ch.lostState == nil {
 			w.reconcile(ch, e)
 		}
 		w.advance(ch, e)
 	}
+	return nil
+}
+
+// reloadChainLocked gives a chain the head from the reread view, and makes up for the records that
+// the chain has not seen. readMu and mu must be held.
+func (w *writer) reloadChainLocked(ch *chain, e *effects) error {
+	h, err := w.view.headOf(ch.key)
+	if err != nil {
+		return err
+	}
+
+	// The chain's own record must not be mistaken for another node's activity.
+	known := ch.head
+	if f := ch.inFlight; f != nil && f.readBack != nil && f.readBack.accepted {
+		known = *f.readBack.after
+	}
+	ch.head = h
+	w.resumeInFlight(ch, e)
+
+	// Another node may have served the client in the meantime, and the queued changes would
+	// overwrite its newer ones. In the other roles, reconcile can tell from the head's owner.
+	missedRecords := h.last != none && h.versionTime() > known.versionTime()
+	if missedRecords && (ch.role == roleOutsider || ch.role == roleConnecting) {
+		w.loseOwnership(ch, w.opts.Taken, e)
+	}
+	w.findLostLocked(ch)
 	return nil
 }
 

@@ -107,6 +107,8 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 		s.nodes = slices.Insert(s.nodes, i, shareNode{id: id})
 	}
 	s.nodes[i].members = int64(r.Members)
+
+	// Positions that refer to an earlier group with the same name must not move this one.
 	if r.Generation == s.created {
 		s.nodes[i].outstanding = r.Outstanding
 		s.progressByTopic(id, r)
@@ -115,20 +117,34 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 			s.redeliver(p, offset)
 		}
 	}
+
+	// A change of mode waits for the units to be released, so it must come before any are taken.
 	s.settleOrder()
-	for u := range s.units {
-		if un := &s.units[u]; un.holder == 0 && r.Take.Has(u) {
-			un.holder, un.orphaned = id, false
-			if s.order.active && r.Exchange.Lineup != 0 { // version 0.3 has no lineup
-				s.order.held = s.order.held.With(u)
-			}
-			for k := range un.redeliveries {
-				un.redeliveries[k].since = offset
-			}
-		}
-	}
+	s.takeUnits(id, r, offset)
+
+	// A node without members stays listed while it has unacknowledged messages, so that its fence
+	// can redeliver them.
 	if r.Members == 0 && len(s.nodes[i].outstanding) == 0 {
 		s.nodes = slices.Delete(s.nodes, i, i+1)
+	}
+}
+
+// takeUnits gives the reporting node the units that it asks for, unless another node came first.
+func (s *share) takeUnits(id uint64, r *store.ShareReport, offset int64) {
+	for u := range s.units {
+		un := &s.units[u]
+		if un.holder != 0 || !r.Take.Has(u) {
+			continue
+		}
+		un.holder, un.orphaned = id, false
+		if s.order.active && r.Exchange.Lineup != 0 { // version 0.3 has no lineup
+			s.order.held = s.order.held.With(u)
+		}
+		// The node may have seen the group at a later version than a redelivery, without holding
+		// the unit. progress would then delete the redelivery as if the node had handled it.
+		for k := range un.redeliveries {
+			un.redeliveries[k].since = offset
+		}
 	}
 }
 

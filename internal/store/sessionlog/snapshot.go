@@ -123,7 +123,7 @@ func (a *attempt) lineage() uint64 { return uint64(a.time)<<22 ^ uint64(a.offset
 // not session updates, because even a calm cluster writes them every second.
 func (s *snapshots) countRecord(r *record) {
 	s.records++
-	if _, isGroup := shareFilter(r.key); !isGroup && r.kind != kindHeartbeat && r.kind != kindFence {
+	if _, isGroup := shareFilter(r.key); !isGroup && !r.isAboutNode() {
 		s.updates++
 	}
 }

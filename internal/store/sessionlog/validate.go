@@ -48,7 +48,7 @@ type outcome struct {
 // apply validates a record, and applies it if it is accepted. An error means that the view has
 // failed; a rejected record is not an error.
 func (x *txn) apply(r *record) (o outcome, err error) {
-	if r.kind == kindHeartbeat || r.kind == kindFence {
+	if r.isAboutNode() {
 		o.accepted, err = x.applyToPeers(r)
 		return o, err
 	}
@@ -144,35 +144,47 @@ func (x *txn) applyConnect(r *record, h *head, o *outcome) error {
 	if err != nil {
 		return err
 	}
-	expired := session != nil && x.isExpired(session)
-	if (session != nil && !expired && session.Principal != c.Principal) || (session == nil && x.isAlive(h.owner) &&
-		h.principal != c.Principal) {
+	if x.belongsToOtherPrincipal(h, session, c.Principal) {
 		o.refused = true
 		return nil
 	}
 	o.accepted = true
-	o.sessionPresent = session != nil && !expired && !c.Clean
-	unclean := session != nil && session.Connected
+	o.sessionPresent = session != nil && !x.isExpired(session) && !c.Clean
+	wasConnected := session != nil && session.Connected
+
+	// Both steps need the old owner, and the will must be moved before its session is removed.
 	if err := x.settleWillAtConnect(r, h, session, o); err != nil {
 		return err
 	}
 	x.setPrevOwner(r, h, o)
+
 	if !o.sessionPresent {
 		if err := x.remove(r.key, session); err != nil {
 			return err
 		}
-		h.sentUpTo, h.unclean, unclean = nil, false, false
-	}
-	if unclean {
+		h.sentUpTo, h.unclean = nil, false
+	} else if wasConnected { // its exact progress is unknown, unless a final record brings it
 		h.unclean = true
 	}
 	h.owner, h.principal, h.tombstone, h.shutdownWill = r.node, c.Principal, false, false
+
+	// If nothing outlives the connection, the head is all that has to be stored.
 	o.transient = !o.sessionPresent && c.Expiry == 0 && c.Will == nil
 	if o.transient {
 		return nil
 	}
-	c.Clean = false
+	c.Clean = false // the old session has already been removed
 	return x.Change(x.rec, &c)
+}
+
+// belongsToOtherPrincipal reports whether a client ID is closed to the given principal, who could
+// otherwise read or end another user's session. session may be nil. A stored session with an expiry
+// interval of 0 counts as expired even while it is connected, so only package session protects it.
+func (x *txn) belongsToOtherPrincipal(h *head, session *view.Head, principal string) bool {
+	if session == nil { // a transient connection has only a head
+		return x.isAlive(h.owner) && h.principal != principal
+	}
+	return !x.isExpired(session) && session.Principal != principal
 }
 
 // setPrevOwner determines which node, if any, must hand off the session to the writer of a connect
