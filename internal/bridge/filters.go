@@ -17,44 +17,59 @@ func (r *relay) resumeFilters() {
 	c, s, current, wanted := r.link.remote, &r.link.setup, r.sessions.current, r.in.subscriptions()
 	missing, isStale := map[string]byte{}, r.retained.isStale()
 	for filter, qos := range wanted {
-		if !slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
-			had, found := other.filters[filter]
-			return found && had >= qos && other.group == current.group
-		}) {
+		if !r.sessions.hasFilter(filter, qos) {
 			missing[filter] = max(qos, 1) // it may exist after all, and have a backlog
 		}
 		if !strings.HasPrefix(filter, "$share/") {
 			s.echoable = append(s.echoable, filter)
 		}
 	}
+
+	// MQTT 3.1 does not say whether the session is present, so it may or may not have a backlog.
+	mayHaveBacklog := c.hasResumed() || (c.present && len(current.filters) > 0)
 	switch {
-	case isStale && (c.hasResumed() || (c.present && len(current.filters) > 0)):
+	// A snapshot would subscribe to all filters, and so drop the backlog of one whose QoS an edit
+	// has lowered.
+	case isStale && mayHaveBacklog:
 		for filter := range missing { // so that another edit finds it, even after a crash
 			if _, found := current.filters[filter]; !found {
 				current.filters[filter], r.saveNow = 0, true
 			}
 		}
 		r.link.subscribe(missing, false)
+	// The snapshot normally waits for the end of the backlog (advanceSnapshot). But messages are
+	// lost for as long as a subscription is missing, and with MQTT 3.1 any of them may be.
 	case len(missing) > 0 || !c.present || (!c.hasResumed() && !r.retained.hasUnreleasedChange()):
 		r.retained.requestSnapshot(false)
 	}
-	if !c.present || !r.config.AttemptUnsubscribe {
-		return
+
+	if c.present && r.config.AttemptUnsubscribe {
+		r.retireFilters(wanted, isStale)
 	}
+}
+
+// retireFilters finds the remote subscriptions that are no longer wanted. It ends them now, or
+// leaves them to endObsoleteFilters if they may have a backlog.
+func (r *relay) retireFilters(wanted map[string]byte, isStale bool) {
+	s, current := &r.link.setup, r.sessions.current
 	filters := slices.Collect(maps.Keys(current.filters))
-	for i := range r.config.Rules {
-		if !s.isTidy { // the rule may have had the direction in before
+	if !s.isTidy { // a rule may have had the direction in before
+		for i := range r.config.Rules {
 			filters = append(filters, r.config.Rules[i].remoteFilter())
 		}
 	}
 	slices.Sort(filters)
+
 	for _, filter := range slices.Compact(filters) {
 		_, keep := wanted[filter]
-		switch qos, known := current.filters[filter]; {
+		// A stale bridge subscribes at QoS 1 or more even if it records QoS 0 (resumeFilters).
+		qos, known := current.filters[filter]
+		mayHaveBacklog := qos > 0 || (known && isStale)
+		switch {
 		case keep:
-		case qos > 0 || (known && isStale):
+		case mayHaveBacklog:
 			s.obsolete = append(s.obsolete, filter)
-		default: // it has no backlog, like the filter of an unfinished probe
+		default: // such as the filter of an unfinished probe
 			r.link.unsubscribe(filter)
 		}
 	}

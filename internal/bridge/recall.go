@@ -149,7 +149,9 @@ func (d *dialer) connectAside(ctx context.Context, address int, t terms) (*remot
 func (c *remote) readRetained(ctx context.Context, filters []string, values chan<- *mqtt.Publish) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	context.AfterFunc(ctx, func() { _ = c.nc.Close() })
+	context.AfterFunc(ctx, func() { _ = c.nc.Close() }) // also interrupts a read
+
+	// At QoS 0, the values need no acknowledgments.
 	for i, filter := range filters {
 		c.send(&mqtt.Subscribe{PacketID: uint16(i + 1), Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter)}}})
 	}
@@ -158,32 +160,57 @@ func (c *remote) readRetained(ctx context.Context, filters []string, values chan
 		c.askForMarker(markerID, time.Now())
 	}
 
-	for quiet := 0; c.marker.isPending() || (!c.isRocketmqtt && quiet < 2); c.out = nil {
-		if quiet > 0 {
+	// A broker may answer a ping while it is still loading the values, so one quiet round trip is
+	// not enough. c.isRocketmqtt becomes false if the marker is refused.
+	const enoughQuietPings = 2
+	quietPings := 0
+	for c.marker.isPending() || (!c.isRocketmqtt && quietPings < enoughQuietPings) {
+		if quietPings > 0 {
 			time.Sleep(snapshotGap)
 		}
 		c.send(wire.Ping{})
-		quiet++
-		_, err := c.nc.Write(c.out)
-		for f := (frame{}); err == nil && f.Type != mqtt.PINGRESP; {
-			_ = c.nc.SetDeadline(time.Now().Add(c.timeout))
-			f, err = readFrame(c.in, c.limit)
-			p, a := new(mqtt.Publish), &mqtt.Suback{Type: mqtt.SUBACK}
-			switch {
-			case err != nil || f.truncated:
-			case f.Type == mqtt.SUBACK && a.Decode(c.version, f.Flags, f.body) == nil && a.PacketID == markerID:
-				c.checkMarkerGrant(a)
-			case f.Type == mqtt.PUBLISH && p.Decode(c.version, f.Flags, f.body) == nil && !c.marker.receive(p) && p.Retain:
-				select {
-				case values <- p:
-					quiet = 0
-				case <-ctx.Done():
-				}
-			}
+		if _, err := c.nc.Write(c.out); err != nil {
+			return err
 		}
+		c.out = nil
+
+		gotValue, err := c.passValuesUntilPong(ctx, markerID, values)
 		if err != nil {
 			return err
 		}
+		quietPings++
+		if gotValue {
+			quietPings = 0
+		}
 	}
 	return nil
+}
+
+// passValuesUntilPong reads up to the next PINGRESP, and passes on the retained messages.
+func (c *remote) passValuesUntilPong(ctx context.Context, markerID uint16, values chan<- *mqtt.Publish) (gotValue bool, err error) {
+	for {
+		_ = c.nc.SetDeadline(time.Now().Add(c.timeout))
+		f, err := readFrame(c.in, c.limit)
+		switch {
+		case err != nil || f.Type == mqtt.PINGRESP:
+			return gotValue, err
+		case f.truncated:
+		case f.Type == mqtt.SUBACK:
+			a := &mqtt.Suback{Type: mqtt.SUBACK}
+			if a.Decode(c.version, f.Flags, f.body) == nil && a.PacketID == markerID {
+				c.checkMarkerGrant(a)
+			}
+		case f.Type == mqtt.PUBLISH:
+			// Live messages do not count, or a busy topic would keep the reading from ending.
+			p := new(mqtt.Publish)
+			if p.Decode(c.version, f.Flags, f.body) != nil || c.marker.receive(p) || !p.Retain {
+				continue
+			}
+			select {
+			case values <- p:
+				gotValue = true
+			case <-ctx.Done():
+			}
+		}
+	}
 }

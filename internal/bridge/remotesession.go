@@ -76,32 +76,58 @@ func (rs *remoteSessions) find(address string) *remoteSession {
 func (rs *remoteSessions) use(address string, present bool, configured int) (otherBroker bool) {
 	last, s := rs.current, rs.find(address)
 	if s == nil {
-		// The bridge has never been here, so a session that is present came from another address.
-		s = newRemoteSession(address, 0)
-		if last != nil && present {
-			s.group = last.group
-		} else {
-			for _, other := range rs.all {
-				s.group = max(s.group, other.group+1)
-			}
-		}
+		s = newRemoteSession(address, rs.groupOfNewAddress(present))
 	}
+
+	// s moves to the end, so that the limit drops the sessions that were used least recently.
+	limit := max(maxRemoteSessions, configured)
 	rs.all = append(slices.DeleteFunc(rs.all, func(other *remoteSession) bool { return other == s }), s)
-	rs.all = rs.all[max(len(rs.all)-max(maxRemoteSessions, configured), 0):]
+	rs.all = rs.all[max(len(rs.all)-limit, 0):]
 	rs.current, rs.changed = s, true
+
 	if !present {
-		clear(s.outgoing)
-		clear(s.incoming)
-		clear(s.filters)
-		for _, other := range rs.all {
-			for id := range other.outgoing {
-				if other.group == s.group {
-					other.outgoing[id] = exchangeAbandoned
-				}
-			}
-		}
+		rs.restartCurrent()
 	}
 	return last != nil && last.group != s.group
+}
+
+// groupOfNewAddress returns the group for an address that the bridge has never used. A session that
+// is present there came from another address, which is taken to be the last one.
+func (rs *remoteSessions) groupOfNewAddress(present bool) (group int) {
+	if rs.current != nil && present {
+		return rs.current.group
+	}
+	for _, other := range rs.all {
+		group = max(group, other.group+1)
+	}
+	return group
+}
+
+// restartCurrent forgets the contents of the current session, which the remote broker has lost.
+func (rs *remoteSessions) restartCurrent() {
+	clear(rs.current.outgoing)
+	clear(rs.current.incoming)
+	clear(rs.current.filters)
+
+	// The exchanges that began at the group's other addresses are gone too. Continuing one with a
+	// PUBREL would lose its message. Their IDs are still released, in case the group is wrong.
+	for _, other := range rs.all {
+		if other.group != rs.current.group {
+			continue
+		}
+		for id := range other.outgoing {
+			other.outgoing[id] = exchangeAbandoned
+		}
+	}
+}
+
+// hasFilter reports whether the session of the current connection is believed to have a
+// subscription with at least the given QoS.
+func (rs *remoteSessions) hasFilter(filter string, qos byte) bool {
+	return slices.ContainsFunc(rs.all, func(s *remoteSession) bool {
+		had, found := s.filters[filter]
+		return found && had >= qos && s.group == rs.current.group
+	})
 }
 
 // hasOneBroker reports whether all addresses lead to the same session.

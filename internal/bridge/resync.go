@@ -99,18 +99,40 @@ func (s *retainedSync) tick() {
 // advance does the next step that is possible on a connection that is ready. It reports whether the
 // state has to be saved before more is written to the remote broker.
 func (s *retainedSync) advance() (mustSave bool) {
-	y := &s.resync
 	s.confirmChanges()
+	// The sweep may still make the remote broker publish an old value, which would outdate a
+	// snapshot or a comparison. Only a snapshot that has already begun continues.
 	if s.link.status().sweeping && s.mirror.Phase() != mirror.Snapshot {
 		return false
 	}
 
+	s.advanceSnapshot()
+	if s.mirror.Phase() == mirror.Comparing && !s.mayAwaitValues() {
+		// A finished scan may have ended a doubt, which a crash would otherwise bring back.
+		finished := s.continueScan()
+		mustSave = finished && s.isUnsaved()
+	}
+
+	if s.mirror.WantsPrune() {
+		s.continuePrune()
+	}
+	if s.resync.checkNeeds {
+		s.compareNeeds()
+	}
+	return mustSave
+}
+
+// advanceSnapshot requests the snapshot when the remote backlog has ended, and ends it when it is
+// complete. Without the first wait, old changes in the backlog would pass for the current values.
+func (s *retainedSync) advanceSnapshot() {
+	y := &s.resync
 	switch s.mirror.Phase() {
 	case mirror.Draining:
-		if y.due.IsZero() {
+		if y.due.IsZero() { // this connection has had a snapshot, and the mirror asks for another
 			y.due = latest(s.now.Add(minSnapshotDelay), y.lastSeen.Add(snapshotInterval))
 		}
-		if len(s.in) == 0 || (s.link.hasDrained(y.due) && !s.hasUnreleasedChange()) {
+		receivesNothing := len(s.in) == 0
+		if receivesNothing || (s.link.hasDrained(y.due) && !s.hasUnreleasedChange()) {
 			y.inBacklog = false
 			s.requestSnapshot(true)
 		}
@@ -119,21 +141,10 @@ func (s *retainedSync) advance() (mustSave bool) {
 			s.mirror.EndSnapshot()
 		}
 	}
+
 	if s.mirror.Phase() <= mirror.Snapshot && s.subscribesBeforeMarker() {
 		s.requestSnapshot(false)
 	}
-
-	if s.mirror.Phase() == mirror.Comparing && !s.mayAwaitValues() {
-		finished := s.continueScan()
-		mustSave = finished && s.isUnsaved()
-	}
-	if s.mirror.WantsPrune() {
-		s.continuePrune()
-	}
-	if y.checkNeeds {
-		s.compareNeeds()
-	}
-	return mustSave
 }
 
 // mayAwaitValues reports whether remote values may still be hidden, or queued behind a long

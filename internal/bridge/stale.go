@@ -34,36 +34,45 @@ func (c *Config) fingerprint() string {
 func (c *Config) followsOtherName(st consumer.Store, before *store.Session, facts []string) (bool, error) {
 	const maxConsumers = 1000
 	isBlank := !slices.ContainsFunc(facts, showsRun)
-	if before.Client == "" || (!st.Clustered() && !isBlank) {
+	if before.Client == "" { // a new session has no backlog that the other name could have sent
 		return false, nil
 	}
+	if !st.Clustered() && !isBlank { // the mark of a removal is reliable
+		return false, nil
+	}
+
 	own := loadState(facts)
 	isShared := func(s *remoteSession) bool { return own.sessions.find(s.address) != nil }
-	if isBlank {
+	if isBlank { // it has no record of its remote sessions, so the configured ones stand in
 		isShared = func(s *remoteSession) bool {
 			return slices.ContainsFunc(c.Addresses, func(a Address) bool { return c.sessionAt(a) == s.address })
 		}
 	}
-	found, _, err := st.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxConsumers})
+
+	found, _, listErr := st.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxConsumers})
 	for _, info := range found {
+		isOtherBridge := info.Client != before.Client && store.KindOf(info.Client) == store.KindBridge
 		// If the other name is expiring, then this one was missing long enough to be marked.
 		isMarked := info.ExpiresAt != 0 && !isBlank
-		if info.Client == before.Client || isMarked || store.KindOf(info.Client) != store.KindBridge {
+		if !isOtherBridge || isMarked {
 			continue
 		}
 		s, err := st.Load(info.Client)
 		if err != nil {
 			return false, err
-		} else if s == nil {
+		}
+		if s == nil { // it was deleted after the listing
 			continue
 		}
+
+		// A bridge without the time of its stop has crashed or is still running.
 		other := loadState(s.Facts())
 		ranLater := other.stoppedAt == 0 || other.stoppedAt > max(own.stoppedAt, before.Created)
 		if ranLater && slices.ContainsFunc(other.sessions.all, isShared) {
 			return true, nil
 		}
 	}
-	return false, err
+	return false, listErr
 }
 
 // showsRun reports whether a fact shows that the bridge has run. There is none if the bridge is
@@ -213,33 +222,53 @@ func (s *retainedSync) needOfImported(change *store.Record, backlogChanged bool)
 // findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
 // before a crash.
 func (s *retainedSync) findUnseenChanges(past downtime, b oldBacklog) {
-	filters, since := slices.Collect(maps.Keys(s.out.subscriptions())), past.before.Cursor
+	// The session delivers the queued changes itself, and an incoming change must not be sent back.
 	mark := func(rec *store.Record) {
-		unseen := !rec.Below(since) && !rec.Below(s.replayEnds)
-		// The embedded store gives a QoS 0 message no offset. After a crash, it is sent again only
-		// if that cannot undo a change on the remote broker.
-		if since != nil && rec.Offset < 0 {
-			source, _ := s.out.translate(rec.Topic)
-			unseen = (past.stoppedAt > 0 && rec.Order.Time >= past.stoppedAt) || (past.stoppedAt == 0 && s.in.countRetaining(source) == 0)
-		}
-		if unseen && s.isUnqueued(rec) && !s.store.IsIncoming(rec) {
+		if s.isUnseen(rec, &past) && s.isUnqueued(rec) && !s.store.IsIncoming(rec) {
 			s.mirror.Mark(rec.Topic, mirror.Missed)
 		}
 	}
+
+	// A deletion leaves no retained message, so only the log shows it.
+	filters := slices.Collect(maps.Keys(s.out.subscriptions()))
 	b.EachUnseenDeletion(filters, mark)
 	for _, filter := range filters {
-		for after := ""; ; {
-			recs, next, err := s.store.FindRetained(filter, after)
-			if err != nil {
-				s.mirror.Distrust(mirror.Lost)
-			}
-			for i := range recs {
-				mark(&recs[i])
-			}
-			after = next
-			if next == "" {
-				break
-			}
+		s.eachRetained(filter, mark)
+	}
+}
+
+// isUnseen reports whether a change has to be treated as one that the last relay did not get.
+func (s *retainedSync) isUnseen(rec *store.Record, past *downtime) bool {
+	cursor := past.before.Cursor
+	if cursor == nil || rec.Offset >= 0 {
+		// A replayed change may be old, and would win its conflict if it counted as missed.
+		return !rec.Below(cursor) && !rec.Below(s.replayEnds)
+	}
+
+	// The embedded store gives a QoS 0 message no offset, so its time has to decide. A crash leaves
+	// no time to compare it with. The value is then sent again only if that cannot undo a change on
+	// the remote broker.
+	if past.stoppedAt == 0 {
+		source, _ := s.out.translate(rec.Topic)
+		return s.in.countRetaining(source) == 0
+	}
+	return past.stoppedAt > 0 && rec.Order.Time >= past.stoppedAt
+}
+
+// eachRetained calls visit for the local retained messages that match a filter. If the store fails,
+// a change may go unnoticed, so all topics have to be compared later.
+func (s *retainedSync) eachRetained(filter string, visit func(*store.Record)) {
+	for after := ""; ; {
+		recs, next, err := s.store.FindRetained(filter, after)
+		if err != nil {
+			s.mirror.Distrust(mirror.Lost)
 		}
+		for i := range recs {
+			visit(&recs[i])
+		}
+		if next == "" {
+			return
+		}
+		after = next
 	}
 }

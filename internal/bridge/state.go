@@ -249,21 +249,22 @@ func (s *state) load(f fact) {
 // adopt adds what the local session has recorded. If the state names no current session, as after
 // an upgrade or an import, the exchanges are assumed to have begun at firstAddress.
 func (s *state) adopt(local *store.Session, firstAddress string) {
-	rs, open, aside := &s.sessions, map[uint16]exchange{}, map[store.Position]bool{}
+	// The facts are saved lazily, so they may list messages that have been acknowledged since.
+	stillAside := map[store.Position]bool{}
 	for _, in := range local.Inflight {
 		if _, found := s.asideAt[in.At]; found {
-			aside[in.At] = false
-		}
-		if in.Released {
-			open[in.PacketID] = exchangeReceived
-		} else if in.QoS == 2 {
-			open[in.PacketID] = exchangePublished
+			stillAside[in.At] = false
 		}
 	}
-	s.asideAt = aside
+	s.asideAt = stillAside
+
+	rs, open := &s.sessions, openExchanges(local)
 	if rs.current == nil && len(open)+len(local.Received) > 0 {
 		rs.use(firstAddress, true, 0)
 	}
+
+	// An exchange without a message has to be released, or its remote session would take the next
+	// message with that packet ID for a duplicate. For the same reason, an ID stays abandoned.
 	for _, remote := range rs.all {
 		for id := range remote.outgoing {
 			if open[id] == 0 {
@@ -274,11 +275,25 @@ func (s *state) adopt(local *store.Session, firstAddress string) {
 	for id, state := range open {
 		rs.current.outgoing[id] = max(rs.current.outgoing[id], state)
 	}
+
 	for _, id := range local.Received {
-		r := rs.current.incoming[id]
+		r := rs.current.incoming[id] // keeps the sum, if a fact has one
 		r.local = true
 		rs.current.incoming[id] = r
 	}
+}
+
+// openExchanges returns the unfinished outgoing QoS 2 exchanges of the local session, by packet ID.
+func openExchanges(local *store.Session) map[uint16]exchange {
+	open := map[uint16]exchange{}
+	for _, in := range local.Inflight {
+		if in.Released {
+			open[in.PacketID] = exchangeReceived
+		} else if in.QoS == 2 {
+			open[in.PacketID] = exchangePublished
+		}
+	}
+	return open
 }
 
 // hasUnsavedValues reports whether the bridge has gone offline since the last save. A backup from

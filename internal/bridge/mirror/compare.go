@@ -66,7 +66,12 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 	if !scans || m.refused[here.Sum] {
 		return Ignore
 	}
+	return m.compareWithSnapshot(t, r, here, canProbe)
+}
 
+// compareWithSnapshot is the step of Compare for a topic that a scan has found. It never clears a
+// missing value, because the snapshot may have been cut off. Only a probe can show a deletion.
+func (m *Mirror) compareWithSnapshot(t Topic, r record, here Local, canProbe bool) Action {
 	missing := m.isMissing(t, r, here)
 	isComplete := m.seen < minTruncated && m.overflows == 0
 	// Probes are slow, and a new bridge would need one for each of its values.
@@ -74,7 +79,7 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 	switch {
 	case missing && canProbe && isWorthProbing:
 		return Probe
-	case missing && m.Doubts(Stale) && here.Incoming && isComplete:
+	case missing && m.Doubts(Stale) && here.Incoming && isComplete: // as in Absent
 		return Adopt
 	case m.mayLack(t, r, here):
 		return Copy

@@ -24,23 +24,16 @@ func (m *Mirror) NeedsValue(in Message) bool {
 // Receive returns Ignore, Deliver, Retain or Displace for an incoming message.
 func (m *Mirror) Receive(t Topic, in Message, here Local) Action {
 	r := m.get(t.Name)
+	stored := m.mayBeStored(t, r, in)
 
-	// A snapshot looks like live messages, but has at most one per topic and subscription.
-	expected := t.Filters * m.snapshots
-	mayBeSnapshot := int(r.copies) < expected || (expected > 0 && in.Resent)
-	stored := in.Sum != 0 && (in.Probed || mayBeSnapshot) // a deletion is always live
-
+	// Without the mark, the remote value would undo a local change that nothing has recorded.
 	if t.TwoWay && !here.Pending && m.revealsChange(t, r, in, here, stored) {
 		m.Mark(t.Name, Missed)
 		here.Pending = true
 	}
+	loses := t.TwoWay && m.losesToLocalChange(t, r, here)
 
-	// The message loses to a local change that has yet to replace it at the remote broker, or that
-	// has overtaken it while it was in the remote backlog.
-	willBeReplaced := here.Pending || m.needs[t.Name] == Missed
-	wasOvertaken := r.stage == ahead && m.isUnconfirmed(r)
-	loses := t.TwoWay && (willBeReplaced || wasOvertaken)
-
+	// A live message is always delivered. A stored one would be repeated by every snapshot.
 	action := Ignore
 	if !stored || m.isNews(&r, in, here, loses) {
 		action = m.order(t, &r, in, here, loses)
@@ -58,6 +51,23 @@ func (m *Mirror) Receive(t Topic, in Message, here Local) Action {
 		m.seen++
 	}
 	return action
+}
+
+// mayBeStored reports whether a message may be the answer to a SUBSCRIBE instead of a live message.
+func (m *Mirror) mayBeStored(t Topic, r record, in Message) bool {
+	// A snapshot looks like live messages, but has at most one per topic and subscription.
+	expected := t.Filters * m.snapshots
+	mayBeSnapshot := int(r.copies) < expected || (expected > 0 && in.Resent)
+	return in.Sum != 0 && (in.Probed || mayBeSnapshot) // a deletion is always live
+}
+
+// losesToLocalChange reports whether a local change has yet to replace an incoming message at the
+// remote broker, or has overtaken it while it was in the remote backlog. Retaining the message
+// would then leave the two sides with each other's values.
+func (m *Mirror) losesToLocalChange(t Topic, r record, here Local) bool {
+	willBeReplaced := here.Pending || m.needs[t.Name] == Missed
+	wasOvertaken := r.stage == ahead && m.isUnconfirmed(r)
+	return willBeReplaced || wasOvertaken
 }
 
 // revealsChange reports whether a remote value is older than the local one, although no change is
@@ -117,18 +127,7 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 	}
 
 	if loses {
-		// No snapshot can show whether a deletion preceded an accepted change if No Local hides the
-		// bridge's own value. Sending the value again makes both sides agree either way.
-		deletesValue := in.Sum == 0 && r.sum != 0
-		if deletesValue && r.stage == ahead && unconfirmed {
-			m.Mark(t.Name, Missed)
-		}
-
-		// Forgetting that an Unsure value was accepted would cause a needless copy.
-		preventsCopy := !here.Pending && r.basis == Accepted && m.needs[t.Name] == Unsure
-		if !preventsCopy {
-			r.sum, r.basis = in.Sum, Overruled
-		}
+		m.overrule(t, r, in, here, unconfirmed)
 		return Deliver
 	}
 
@@ -144,13 +143,29 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 		r.stage = cleared
 	case m.Doubts(Stale) && isOwnValue:
 		return Deliver // a new filter has brought it back, and it remains a value from here
-	case unconfirmed:
+	case unconfirmed: // the next snapshot may show that the local change was the later one
 		r.stage = displaced
 		return Displace
 	default:
 		r.stage = cameIn
 	}
 	return Retain
+}
+
+// overrule notes that a message has lost to a local change. unconfirmed is as in isUnconfirmed.
+func (m *Mirror) overrule(t Topic, r *record, in Message, here Local, unconfirmed bool) {
+	// No snapshot can show whether a deletion preceded an accepted change if No Local hides the
+	// bridge's own value. Sending the value again makes both sides agree either way.
+	deletesValue := in.Sum == 0 && r.sum != 0
+	if deletesValue && r.stage == ahead && unconfirmed {
+		m.Mark(t.Name, Missed)
+	}
+
+	// Forgetting that an Unsure value was accepted would cause a needless copy.
+	preventsCopy := !here.Pending && r.basis == Accepted && m.needs[t.Name] == Unsure
+	if !preventsCopy {
+		r.sum, r.basis = in.Sum, Overruled
+	}
 }
 
 // Forget notes that an incoming value could not be stored, so that it is news when it comes again.

@@ -93,21 +93,7 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 
 	switch {
 	case t.TwoWay:
-		if r.basis == Overruled && c.Resent { // the remote change may have been the later one
-			m.Resync()
-			if r.sum == 0 && c.Sum != 0 {
-				m.Mark(t.Name, Missed) // see order
-			}
-		}
-
-		// A topic stays ahead until it is confirmed, because the remote backlog may still follow.
-		if c.Ahead {
-			r.stage = ahead
-		} else if r.stage != ahead || !m.isUnconfirmed(r) {
-			r.stage = settled
-		}
-		r.acceptedAt = m.elapsed(now)
-		m.acceptedAt = r.acceptedAt
+		m.orderAccepted(t, &r, c, now)
 	case t.In: // the record describes the other remote topic
 		return
 	case need == 0 && !m.isInDoubt() && r.basis == unknown: // there is no copy to prevent
@@ -117,6 +103,28 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 	r.sum, r.basis = c.Sum, Accepted
 	r.outOnly = !t.TwoWay
 	m.put(t.Name, r)
+}
+
+// orderAccepted records the order between an accepted change of a two-way topic and the remote
+// changes. r must still describe the previous remote value.
+func (m *Mirror) orderAccepted(t Topic, r *record, c Change, now time.Time) {
+	// If the change took effect on an earlier connection, the overruled one may have been later.
+	if r.basis == Overruled && c.Resent {
+		m.Resync()
+		overruledDeletion := r.sum == 0 && c.Sum != 0
+		if overruledDeletion {
+			m.Mark(t.Name, Missed) // see overrule
+		}
+	}
+
+	// A topic stays ahead until it is confirmed, because the remote backlog may still follow.
+	staysAhead := r.stage == ahead && m.isUnconfirmed(*r)
+	r.stage = settled
+	if c.Ahead || staysAhead {
+		r.stage = ahead
+	}
+	r.acceptedAt = m.elapsed(now)
+	m.acceptedAt = r.acceptedAt
 }
 
 // Refuse notes that a change has been dropped for good.
