@@ -134,6 +134,12 @@ func (w *writer) cancelInFlight(ch *chain, e *effects) {
 		return
 	}
 	ch.inFlight = nil
+	// The lost state must still precede the chain's other records. A connect record would otherwise
+	// start an empty session, which the repair would take for the newer state.
+	if f.kind == kindState {
+		w.findLostLocked(ch)
+		return
+	}
 	if f.kind == kindWill {
 		ch.willSteps = append(f.items, ch.willSteps...)
 		return

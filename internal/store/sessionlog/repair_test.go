@@ -61,6 +61,28 @@ func TestConnectBeforeRepair(t *testing.T) {
 	}
 }
 
+// A fence invalidates the state record that is in flight. The node must send it again before the
+// connect record of a waiting client, which would otherwise start an empty session.
+func TestFenceDuringRepair(t *testing.T) {
+	w := newWorld(t, 1)
+	a := w.nodes[0]
+	w.mustConnect(a, "c")
+	a.change(detach("c", 7)).settled(w).mustSucceed(t)
+	q := a.c.queueOf("c")
+	w.log[q] = nil
+	check(t, a.c.Rebuild(q, 0, false))
+
+	a.delaying = true
+	check(t, a.c.Begin(q))
+	got := a.connect("c", store.Change{Expiry: 1000})
+	w.append(q, a.c.OwnFence(q))
+	a.release()
+	w.settle()
+	if !got.done || got.err != nil || got.old == nil || len(got.old.Cursor) != 1 {
+		t.Errorf("connect: done %v, session %+v, error %v", got.done, got.old, got.err)
+	}
+}
+
 // A node with an older state may restore it first. Another node's newer state must still win.
 func TestNewestStateWins(t *testing.T) {
 	w := newWorld(t, 2)
