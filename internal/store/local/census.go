@@ -76,17 +76,14 @@ func (r *reclaimer) takeCensus(capacity, end int64) (*census, error) {
 	return c, nil
 }
 
+// countPending adds the pending messages below end to c, except for the overdue ones, which the
+// reclaimer may delete when it needs their space.
 func (r *reclaimer) countPending(c *census, end int64) error {
 	now, segs := r.log.now(), r.log.allSegments()
 	settledAt, overdueAt := now-r.settleTime().Milliseconds(), now-r.opts.RetentionTime.Milliseconds()
-	v := &survey{end: end, omitsRemoved: true, stop: r.stop}
+	overdueEnd := r.findOverdueEnd(segs, overdueAt)
 
-	var overdueEnd int64 // as in dropOverdue, a message is not overdue before its whole segment is
-	for _, seg := range segs {
-		if r.opts.RetentionTime > 0 && (seg == segs[0] || seg.created < overdueAt) {
-			overdueEnd = seg.base
-		}
-	}
+	v := &survey{end: end, omitsRemoved: true, stop: r.stop}
 	v.eachMessage = func(h *header, body []byte) {
 		if h.offset < overdueEnd && h.time < overdueAt {
 			return
@@ -95,10 +92,13 @@ func (r *reclaimer) countPending(c *census, end int64) error {
 		if p, err := parseMessage(h, body); err == nil && !c.isCapped {
 			user = p.rec.Publisher.Holder()
 		}
-		c.backlog.add(user, h.size(), h.time < settledAt)
-		c.total.add(user, h.size(), h.time < settledAt)
+		isSettled := h.time < settledAt
+		c.backlog.add(user, h.size(), isSettled)
+		c.total.add(user, h.size(), isSettled)
 	}
 
+	// The reclaimer may have deleted some of segs by now. Their kept messages would count twice if
+	// the tables were not cut off where segs begins, because followIntoView finds them too.
 	tables, err := r.kept.lists()
 	if err != nil {
 		return err
@@ -112,6 +112,21 @@ func (r *reclaimer) countPending(c *census, end int64) error {
 		v.segments = append(v.segments, r.followIntoView(r.log.segmentList(segs, i, end)))
 	}
 	return r.surveyor.run(v)
+}
+
+// findOverdueEnd returns the offset below which a message from before overdueAt is overdue. As in
+// dropOverdue, such a message must be kept already, or its whole segment must be that old, which
+// the creation time of the next segment shows.
+func (r *reclaimer) findOverdueEnd(segs segments, overdueAt int64) (end int64) {
+	if r.opts.RetentionTime <= 0 {
+		return 0
+	}
+	for i, seg := range segs {
+		if i == 0 || seg.created < overdueAt {
+			end = seg.base
+		}
+	}
+	return end
 }
 
 // followIntoView makes the list of a segment continue with its kept messages if the segment is

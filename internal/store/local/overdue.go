@@ -84,7 +84,10 @@ func (r *reclaimer) shrink() error {
 		if began.Before(r.nextShrink) {
 			return nil
 		}
-		excess := r.size() - limit // messages that arrive from now on may be unneeded
+
+		// The excess is measured before the survey. Messages that arrive later may be unneeded, so
+		// pending messages must not be deleted to make room for them.
+		excess := r.size() - limit
 		freed, found, err := r.deleteUnneeded(excess, space.LastResort)
 		if err == nil && !freed && excess > found.unconfirmed {
 			freed, err = r.dropRemoved(found, space.LastResort)
@@ -92,19 +95,26 @@ func (r *reclaimer) shrink() error {
 		if err != nil {
 			return err
 		}
-		if freed {
-			continue
+
+		if !freed {
+			r.nextShrink = after(began, 4) // Otherwise every run would survey the whole store.
+			// Subscribers may have acknowledged the unconfirmed messages, which a later run can
+			// then delete without any loss.
+			return r.dropExcess(excess - found.unconfirmed)
 		}
-		r.nextShrink = after(began, 4)
-		excess -= found.unconfirmed
-		for excess > 0 {
-			n, err := r.dropPending(reasonSizeLimit, excess, math.MaxInt64, r.log.droppable())
-			if err != nil || n == 0 {
-				return err
-			}
-			excess -= n
+	}
+	return nil
+}
+
+// dropExcess deletes the oldest messages, although they are pending, until it has freed the given
+// number of bytes or can delete no more.
+func (r *reclaimer) dropExcess(excess int64) error {
+	for excess > 0 {
+		freed, err := r.dropPending(reasonSizeLimit, excess, math.MaxInt64, r.log.droppable())
+		if err != nil || freed == 0 {
+			return err
 		}
-		return nil
+		excess -= freed
 	}
 	return nil
 }

@@ -92,34 +92,61 @@ func (in *interest) add(c *claim) {
 
 // count counts a message for the claims that want it, and reports whether there are any.
 func (in *interest) count(h *header, rec *store.Record) (pending bool) {
+	forOthers := in.countForOthers(h)
+	forChecked := in.countForChecked(h, rec)
+	return forOthers || forChecked
+}
+
+// countForOthers counts a message once for all claims in in.others that have begun, so that its
+// cost does not grow with their number. A claim's holder subtracts the shared counters when the
+// claim begins, and pendingSet.finish adds their final values.
+func (in *interest) countForOthers(h *header) (pending bool) {
 	for ; in.begun < len(in.others) && in.others[in.begun].from <= h.offset; in.begun++ {
 		r := in.others[in.begun].holder
 		r.first = cmp.Or(r.first, h.offset)
-		r.Messages, r.Bytes = r.Messages-in.messages, r.Bytes-in.totalBytes // see finish
+		r.Messages -= in.messages
+		r.Bytes -= in.totalBytes
 	}
-	pending = in.begun > 0
-	if pending {
-		in.messages, in.totalBytes = in.messages+1, in.totalBytes+h.size()
+	if in.begun == 0 {
+		return false
 	}
-	limited, anyAtLimit := !store.IsReservedTopic(rec.Topic), false
+
+	in.messages++
+	in.totalBytes += h.size()
+	return true
+}
+
+// countForChecked counts a message for each claim in in.checked that wants it.
+func (in *interest) countForChecked(h *header, rec *store.Record) (pending bool) {
+	// Carriers and receipts were never published, so neither holder.limit nor holder.until applies.
+	isPublished := !store.IsReservedTopic(rec.Topic)
+	anyAtLimit := false
 	for _, c := range in.checked {
 		if c.from > h.offset {
 			break
 		}
-		switch r := c.holder; {
-		case limited && r.isAtLimit():
+		r := c.holder
+		if isPublished && r.isAtLimit() {
 			anyAtLimit = true
-		case limited && r.until != 0 && h.time > r.until:
-		case c.wants == nil || c.wants(rec):
-			pending = true
-			if r.take(h) && limited && h.offset > r.started {
-				r.queued, r.limitAt = r.queued+1, h.offset
-			}
-			if r.missed != nil && h.flags&flagRetain != 0 {
-				r.missed(rec.Topic)
-			}
+			continue
+		}
+		isTooLate := isPublished && r.until != 0 && h.time > r.until
+		if isTooLate || (c.wants != nil && !c.wants(rec)) {
+			continue
+		}
+
+		pending = true
+		isNew := r.take(h) // The message may also be in flight, or match another filter of r.
+		if isNew && isPublished && h.offset > r.started {
+			r.queued++
+			r.limitAt = h.offset
+		}
+		if r.missed != nil && h.flags&flagRetain != 0 {
+			r.missed(rec.Topic)
 		}
 	}
+
+	// maxChecked does not bound the claims with a limit, so they must not stay once they are full.
 	if anyAtLimit {
 		in.checked = slices.DeleteFunc(in.checked, func(c *claim) bool { return c.holder.isAtLimit() })
 	}

@@ -48,35 +48,60 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 	if maxBytes <= 0 {
 		maxBytes = readDefault
 	}
+
 	for {
-		end := s.next.Load()
-		segs := *s.segs.Load()
+		segs, end := s.loadExtent()
 		next, missed = from.Offset, 0
-		if base := segs[0].base; next < base {
-			if floor := s.kept.Load().floor; next < floor {
-				missed = floor - max(next, 0)
-				next = floor
+
+		// Before the first segment, only kept messages are left. Skipping may already reach base.
+		base := segs[0].base
+		if next < base {
+			next, missed = s.skipExpired(next)
+		}
+		if next < base {
+			recs, next, err = s.readKept(next, base, q, maxBytes)
+			passedDamage := errors.Is(err, store.ErrCorrupt) && next > from.Offset
+			if passedDamage {
+				return nil, next, missed + 1, s.kept.skipDamaged(next - 1)
 			}
-			if next < base {
-				recs, next, err = s.readKept(next, base, q, maxBytes)
-				if errors.Is(err, store.ErrCorrupt) && next > from.Offset {
-					return nil, next, missed + 1, s.kept.skipDamaged(next - 1)
-				}
-				return recs, next, missed, err
-			}
+			return recs, next, missed, err
 		}
 		if next >= end {
 			return nil, next, missed, nil
 		}
+
 		recs, next, err = s.readLog(segs, next, end, q, maxBytes)
-		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
-			continue // retention deleted the segment in the meantime
+		if s.wasTrimmed(segs, err) {
+			continue
 		}
 		if bad, ok := errors.AsType[*corruption](err); ok {
 			return nil, bad.next, missed + bad.next - bad.offset, nil
 		}
 		return recs, next, missed, err
 	}
+}
+
+// loadExtent returns the segments and the end of the log. It loads the end first, because a list
+// that is older than the end could lack the segment that holds the newest offsets.
+func (s *Store) loadExtent() (segs segments, end int64) {
+	end = s.next.Load()
+	return *s.segs.Load(), end
+}
+
+// skipExpired advances an offset to the floor of the kept messages if it is below that floor. It
+// also returns the number of offsets that it has skipped.
+func (s *Store) skipExpired(offset int64) (next, missed int64) {
+	if floor := s.kept.Load().floor; offset < floor {
+		return floor, floor - max(offset, 0)
+	}
+	return offset, 0
+}
+
+// wasTrimmed reports whether a read from segs may have failed because retention has deleted a
+// segment in the meantime. The reader must then start over, because the pending messages of that
+// segment still exist as kept messages.
+func (s *Store) wasTrimmed(segs segments, err error) bool {
+	return errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0]
 }
 
 // readLog implements Read for offsets that are still in the segments.
@@ -148,18 +173,24 @@ func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (in
 	next = from
 	for next < end && r.left > 0 && r.budget > 0 {
 		step := x.Find(0, next, end, r.q)
-		if step.Kind == index.Gap && !r.s.recent.has(next) {
-			if next > from && r.q.Ready != nil {
-				break
-			}
+
+		// A gap in the index is cheap to scan while it is in the cache. Otherwise the store indexes
+		// it once, so that not every reader has to scan it on disk.
+		needsIndex := step.Kind == index.Gap && !r.s.recent.has(next)
+		// For a query with Ready, Await returns store.ErrPending, so report the progress first.
+		if needsIndex && next > from && r.q.Ready != nil {
+			break
+		}
+		if needsIndex {
 			if err := x.Await(0, next, end, r.q); err != nil {
 				return next, err
 			}
 			continue
 		}
+
 		for _, part := range step.Ranges {
 			next, err = read(part)
-			if err != nil || next < part.To {
+			if err != nil || next < part.To { // The later ranges would skip the rest of this one.
 				return next, err
 			}
 		}
@@ -266,18 +297,11 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 		return store.Record{}, store.ErrClosed
 	}
 	defer s.users.leave()
+
 	for {
-		end := s.next.Load()
-		segs := *s.segs.Load()
-		if p.Offset < segs[0].base {
-			for _, get := range [...]func(int64) (store.Record, bool, error){s.getKept, s.getRetained} {
-				if rec, found, err := get(p.Offset); errors.Is(err, errStored) {
-					return store.Record{}, errors.Join(err, store.ErrExpired, s.kept.skipDamaged(p.Offset))
-				} else if found || err != nil {
-					return rec, err
-				}
-			}
-			return store.Record{}, fmt.Errorf("offset %d: the log starts at %d: %w", p.Offset, segs[0].base, store.ErrExpired)
+		segs, end := s.loadExtent()
+		if base := segs[0].base; p.Offset < base {
+			return s.getFromView(p.Offset, base)
 		}
 		if p.Offset >= end {
 			return store.Record{}, fmt.Errorf("offset %d: the log ends at %d: %w", p.Offset, end, store.ErrExpired)
@@ -285,18 +309,39 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 		if rec, found := s.recent.get(p.Offset); found {
 			return rec, nil
 		}
+
 		rec, err := s.getFromSegment(segs, p.Offset, end)
-		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
-			continue // retention deleted the segment in the meantime
+		if s.wasTrimmed(segs, err) {
+			continue
 		}
-		if bad, ok := errors.AsType[*corruption](err); ok {
-			if rec, found, err := s.getRetained(p.Offset); found || err != nil {
-				return rec, err
-			}
-			err = fmt.Errorf("%w: %w", bad, store.ErrExpired)
+		bad, isDamaged := errors.AsType[*corruption](err)
+		if !isDamaged {
+			return rec, err
 		}
+
+		// If the damaged message is still retained, the view has a second copy of it.
+		if retained, found, err := s.getRetained(p.Offset); found || err != nil {
+			return retained, err
+		}
+		return store.Record{}, fmt.Errorf("%w: %w", bad, store.ErrExpired)
+	}
+}
+
+// getFromView implements Get for an offset below base, the first offset of the log. A message
+// outlives its segment if it has been kept because it was pending, or if it is still retained.
+func (s *Store) getFromView(offset, base int64) (store.Record, error) {
+	rec, found, err := s.getKept(offset)
+	if !found && err == nil {
+		rec, found, err = s.getRetained(offset)
+	}
+
+	switch {
+	case errors.Is(err, errStored):
+		return store.Record{}, errors.Join(err, store.ErrExpired, s.kept.skipDamaged(offset))
+	case found || err != nil:
 		return rec, err
 	}
+	return store.Record{}, fmt.Errorf("offset %d: the log starts at %d: %w", offset, base, store.ErrExpired)
 }
 
 // getFromSegment reads a single record from its segment file.

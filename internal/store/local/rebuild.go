@@ -25,22 +25,16 @@ var ErrViewDamaged = kv.ErrDamaged
 // prepareView moves a damaged view aside, so that recovery builds a new one. It reports whether
 // that loses data.
 func (s *Store) prepareView(list segments) (lossy bool, err error) {
-	fsys, dir := s.opts.FS, s.dir.path(ViewDir)
+	dir := s.dir.path(ViewDir)
 	v, damage, err := s.dir.inspectView(list, func(pebble.Reader) error { return nil })
 	if err != nil {
 		return false, err
 	}
 	if damage == nil {
-		if len(list) > 0 && !s.opts.RebuildView {
-			if err := s.checkLogStart(v, list[0]); err != nil {
-				return false, err
-			}
-		}
-		if v.state.next == 0 && len(list) > 1 {
-			s.log.Info("the view is empty; building it from the log", "segments", len(list))
-		}
-		return false, kv.RemoveOptionsFiles(fsys, dir)
+		return false, s.prepareIntactView(v, list)
 	}
+
+	// Both refusals come before any change, so that a repair finds the damaged view in its place.
 	lossy = !list.isComplete()
 	if lossy && !s.opts.RebuildView {
 		return false, refuseRebuild(dir, damage, list)
@@ -48,14 +42,10 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	if err := s.verifyForRebuild(list); err != nil {
 		return false, fmt.Errorf("%w (%w), and the log cannot replace it: %w", ErrViewDamaged, damage, err)
 	}
-	if err := s.removeOldDamagedViews(); err != nil {
+
+	aside, err := s.moveViewAside()
+	if err != nil {
 		return false, err
-	}
-	aside := s.dir.path(damagedViewPrefix + s.opts.Wall().UTC().Format(asideTimeFormat))
-	if err := fsys.Rename(dir, aside); errors.Is(err, fs.ErrNotExist) {
-		aside = "none"
-	} else if err != nil {
-		return false, fmt.Errorf("move the damaged view aside: %w", err)
 	}
 	if lossy {
 		s.log.Warn("rebuilding a damaged view from an incomplete log", "why", damage.Error(), "lost", describeLoss(list),
@@ -65,7 +55,38 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 		s.log.Warn("rebuilding a damaged view from the log; nothing is lost", "why", damage.Error(), "damaged_copy", aside,
 			"hint", "check the disk; the damaged copy may be deleted")
 	}
-	return lossy, kv.SyncDir(fsys, s.opts.Dir)
+	return lossy, kv.SyncDir(s.opts.FS, s.opts.Dir)
+}
+
+// prepareIntactView implements prepareView for a view without damage.
+func (s *Store) prepareIntactView(v *sessionView, list segments) error {
+	// With RebuildView, the operator has also given up missing segments; see acceptLogStart.
+	if len(list) > 0 && !s.opts.RebuildView {
+		if err := s.checkLogStart(v, list[0]); err != nil {
+			return err
+		}
+	}
+	if v.state.next == 0 && len(list) > 1 {
+		s.log.Info("the view is empty; building it from the log", "segments", len(list))
+	}
+	return kv.RemoveOptionsFiles(s.opts.FS, s.dir.path(ViewDir))
+}
+
+// moveViewAside renames the directory of the view. It returns the new path, or "none" if there was
+// no such directory.
+func (s *Store) moveViewAside() (aside string, err error) {
+	if err := s.removeOldDamagedViews(); err != nil {
+		return "", err
+	}
+
+	aside = s.dir.path(damagedViewPrefix + s.opts.Wall().UTC().Format(asideTimeFormat))
+	switch err := s.opts.FS.Rename(s.dir.path(ViewDir), aside); {
+	case errors.Is(err, fs.ErrNotExist):
+		return "none", nil
+	case err != nil:
+		return "", fmt.Errorf("move the damaged view aside: %w", err)
+	}
+	return aside, nil
 }
 
 // verifyForRebuild refuses a log with holes, because a repair can still use the damaged view.

@@ -81,6 +81,7 @@ func (l *logRepair) verify(v *viewRepair) error {
 	if err != nil {
 		return err
 	}
+
 	p := newProgress(l.opts, "verify the log", l.list.bytes())
 	for i, seg := range l.list {
 		seg.salt = salt
@@ -90,19 +91,12 @@ func (l *logRepair) verify(v *viewRepair) error {
 			return err
 		}
 		seg.created = cmp.Or(seg.created, m.firstTime)
-		if i == len(l.list)-1 {
+		if i == len(l.list)-1 { // This comes first, so that a torn write is not reported as damage.
 			l.findEnd(seg, m, v.state.durable)
 		}
-		if len(m.holes) > 0 || m.unreadable != nil {
-			l.damage.setMap(seg, m)
-		}
-		if !l.damage.noteHoles(seg, m) && l.headless[seg] {
-			l.damage.addFinding(finding{File: path.Join(LogDir, segmentName(seg.base)), What: "the header is damaged"}, 0)
-		}
-		if l.headless[seg] {
-			l.damage.setAside(seg.path, 0, segmentHeader)
-		}
+		l.noteDamage(seg, m)
 	}
+
 	// A segment of unknown age counts as young, so that retention deletes nothing early.
 	created := cmp.Or(l.tail.time, l.wall().UnixMilli()-v.clockAhead)
 	for _, seg := range slices.Backward(l.list) {
@@ -110,6 +104,22 @@ func (l *logRepair) verify(v *viewRepair) error {
 		created = seg.created
 	}
 	return nil
+}
+
+// noteDamage makes readers go around the holes of a segment, and adds its damage to the report.
+func (l *logRepair) noteDamage(seg *segment, m *segmentMap) {
+	if len(m.holes) > 0 || m.unreadable != nil {
+		l.damage.setMap(seg, m)
+	}
+	isReported := l.damage.noteHoles(seg, m)
+	if !l.headless[seg] {
+		return
+	}
+
+	if !isReported {
+		l.damage.addFinding(finding{File: path.Join(LogDir, segmentName(seg.base)), What: "the header is damaged"}, 0)
+	}
+	l.damage.setAside(seg.path, 0, segmentHeader) // The repair is about to overwrite the header.
 }
 
 // findEnd decides where the last segment ends, and removes the holes from m that are torn writes.

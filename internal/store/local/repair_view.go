@@ -39,17 +39,43 @@ type viewRepair struct {
 
 // inspect reads the view without changing it.
 func (v *viewRepair) inspect(list segments) (err error) {
-	dir := v.dir.path(ViewDir)
 	var extent *sessionView
 	extent, v.defect, err = v.dir.inspectView(list, v.readIntact)
 	if err != nil {
 		return err
 	}
+
 	// What looks like a missing segment can also be a manifest that has lost its last entries.
 	v.isExact = v.defect == nil && (len(list) == 0 || extent.first >= list[0].base)
 	if v.isExact {
 		return nil
 	}
+
+	if err := v.findGaps(); err != nil {
+		return err
+	}
+	v.retained = 0 // discards what readIntact has counted
+	err = v.remains.Each(v.readKey)
+
+	// Without a reliable manifest, a table can be lost without leaving a gap. If the remaining
+	// state shows that something is missing, it could be any key.
+	lacksRetained := v.retained < v.state.retained
+	endsBeforeLog := len(list) > 0 && v.state.next < list[0].base
+	if !v.remains.Listed && len(v.gaps) == 0 && (lacksRetained || endsBeforeLog) {
+		v.gaps = []kv.Gap{{Last: []byte{0xFF}}}
+	}
+
+	v.isExact = v.remains.Listed && len(v.gaps) == 0 && !endsBeforeLog
+	if v.isExact && v.defect == nil { // The view is intact, so a segment really is missing.
+		v.remains = nil
+	}
+	return err
+}
+
+// findGaps verifies the tables of the view, and sets v.remains and v.gaps. It also takes v.sample
+// from the kept messages, if there are any.
+func (v *viewRepair) findGaps() (err error) {
+	dir := v.dir.path(ViewDir)
 	v.remains, err = kv.ReadRemains(v.dir.fs, dir, keyKept, newProgress(v.opts, "verify the view", v.dir.tableBytes(dir)).add)
 	if err != nil {
 		return err
@@ -60,19 +86,11 @@ func (v *viewRepair) inspect(list segments) (err error) {
 			v.sample = t.Sample
 		}
 	}
-	v.gaps = mergeGaps(slices.DeleteFunc(v.gaps, func(g kv.Gap) bool {
-		return bytes.HasPrefix(g.First, []byte{keyKept}) && g.Last[0] == keyKept
-	}))
-	v.retained = 0
-	err = v.remains.Each(v.readKey)
-	if !v.remains.Listed && (v.retained < v.state.retained || (len(list) > 0 && v.state.next < list[0].base)) && len(v.gaps) == 0 {
-		v.gaps = []kv.Gap{{Last: []byte{0xFF}}} // a table has left no trace
-	}
-	v.isExact = v.remains.Listed && len(v.gaps) == 0 && (len(list) == 0 || v.state.next >= list[0].base)
-	if v.isExact && v.defect == nil {
-		v.remains = nil
-	}
-	return err
+
+	// A gap among the kept messages loses those messages, but leaves the rest of the view exact.
+	isAmongKept := func(g kv.Gap) bool { return bytes.HasPrefix(g.First, []byte{keyKept}) && g.Last[0] == keyKept }
+	v.gaps = mergeGaps(slices.DeleteFunc(v.gaps, isAmongKept))
+	return nil
 }
 
 func (v *viewRepair) readIntact(db pebble.Reader) (err error) {

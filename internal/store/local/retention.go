@@ -94,10 +94,11 @@ func (s *Store) segmentList(all segments, i int, end int64) *recordList {
 func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit visitor) error {
 	seg, r := segs[0], s.newScanner(segs, end)
 	defer r.release()
-	at := seg.base
-	var h header // escapes, so all records share it
+
+	at := seg.base // never moves back, so a record in overlapping ranges is visited only once
+	var h header   // escapes, so all records share it
 	for _, part := range ranges {
-		if part.From > at {
+		if part.From > at { // The range may be a single record, so start with a small read again.
 			at, r.ahead = part.From, minReadAhead
 		}
 		for at < part.To {
@@ -106,13 +107,16 @@ func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit
 			if err == nil {
 				h, body, err = r.next()
 			}
-			if bad := (*corruption)(nil); errors.As(err, &bad) {
+
+			// Returning this error would keep retention from ever getting past the segment.
+			if bad, ok := errors.AsType[*corruption](err); ok {
 				at = bad.next
 				s.limitedLog.Error("log is corrupt; unreadable records will be deleted with their segment",
 					"segment", bad.path, "byte", bad.pos,
 					"from_offset", bad.offset, "to_offset", at, "what", bad.reason)
 				continue
 			}
+
 			if err == nil {
 				err = visit(int(at-seg.base), &h, body)
 			}

@@ -25,21 +25,31 @@ func (r *reclaimer) deleteUnneeded(need int64, e space.Effort) (freed bool, foun
 			return freed, nil, err
 		}
 	}
+
+	// Only a survey shows how much of a segment is pending. Each round covers four times the size
+	// of the previous one, so that the repeated work stays a small part of the total.
 	for size := need; ; size *= 4 {
 		all := r.log.droppable()
 		segs := all.covering(size)
-		whole := len(segs) == len(all)
-		if whole && e != space.InAdvance && r.log.sealLastSegment() {
+		isWhole := len(segs) == len(all)
+
+		// The last segment cannot be deleted until it is sealed. Publishes must not be refused, or
+		// pending messages deleted, while it holds messages that nobody needs.
+		isUrgent := e != space.InAdvance
+		if isWhole && isUrgent && r.log.sealLastSegment() {
 			segs = r.log.droppable()
 		}
-		found, err = r.surveySegments(segs, whole)
+		found, err = r.surveySegments(segs, isWhole)
 		if err != nil {
 			return false, nil, err
 		}
-		if n, gain := r.pick(found.segments, need, e); gain >= need || (whole && n > 0) {
+
+		// A gain below the need is accepted only when there is nothing more to survey.
+		n, gain := r.pick(found.segments, need, e)
+		if gain >= need || (isWhole && n > 0) {
 			return true, nil, r.dropSegments(found, n)
 		}
-		if whole {
+		if isWhole {
 			freed, err = r.rewriteKept(found, e)
 			return freed, found, err
 		}
