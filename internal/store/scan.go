@@ -73,28 +73,36 @@ type Scan struct {
 // not retry a failed read. The error is ErrStalled, ErrPageLimit, or an error of ctx or Log.Read.
 func (s *Scan) Records(ctx context.Context) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
-		for pages := 0; s.From.Offset < s.To; pages++ {
-			if s.MaxPages > 0 && pages == s.MaxPages {
-				yield(nil, ErrPageLimit)
-				return
-			}
-			recs, next, err := s.awaitPage(ctx)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			if next <= s.From.Offset { // the scan has reached ReadableEnd
-				return
-			}
-
-			for i := 0; i < len(recs) && recs[i].Offset < s.To; i++ {
-				if !yield(&recs[i], nil) {
-					return
-				}
-			}
-			s.From.Offset = min(next, s.To)
+		if err := s.yieldRecords(ctx, yield); err != nil {
+			yield(nil, err)
 		}
 	}
+}
+
+// yieldRecords implements Records, but returns the error. It returns nil once yield has returned
+// false, because yield must not be called again.
+func (s *Scan) yieldRecords(ctx context.Context, yield func(*Record, error) bool) error {
+	for pages := 0; s.From.Offset < s.To; pages++ {
+		if s.MaxPages > 0 && pages == s.MaxPages {
+			return ErrPageLimit
+		}
+		recs, next, err := s.awaitPage(ctx)
+		if err != nil {
+			return err
+		}
+		if next <= s.From.Offset { // the scan has reached ReadableEnd
+			return nil
+		}
+
+		// Log.Read does not know s.To, so the last page can reach beyond it.
+		for i := 0; i < len(recs) && recs[i].Offset < s.To; i++ {
+			if !yield(&recs[i], nil) {
+				return nil
+			}
+		}
+		s.From.Offset = min(next, s.To)
+	}
+	return nil
 }
 
 // awaitPage reads the page at s.From, and repeats the read while the scan is stalled.

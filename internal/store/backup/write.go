@@ -59,8 +59,10 @@ func WriteStopped(w io.Writer, dir, version string, lists ...List) error {
 	return write(w, snap, dir, lists, Manifest{Version: version, Created: time.Now()})
 }
 
+// write completes the manifest m, and writes the members in the order that the format requires.
 func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manifest) error {
-	m.Format, m.Created, m.Sessions, m.Retained = format, m.Created.UTC().Truncate(time.Second), snap.Sessions, snap.Retained
+	m.Format, m.Created = format, m.Created.UTC().Truncate(time.Second)
+	m.Sessions, m.Retained = snap.Sessions, snap.Retained
 	others, err := listOtherFiles(dir, &m)
 	if err != nil {
 		return err
@@ -75,25 +77,13 @@ func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manife
 	if err != nil {
 		return err
 	}
+
 	a := &writer{tar: tar.NewWriter(w), time: m.Created}
 	if err := a.addBytes(manifestName, append(manifest, '\n')); err != nil {
 		return err
 	}
-	// The state also goes back if an operator unpacks the archive with tar.
-	if !slices.Contains(others, restoredMark) {
-		if err := a.addBytes(dataPrefix+restoredMark, nil); err != nil {
-			return err
-		}
-	}
-	for _, l := range lists {
-		if err := l.Copy(dir, a.addData); err != nil {
-			return err
-		}
-	}
-	for _, name := range slices.DeleteFunc(others, func(name string) bool { return isInList(lists, name) }) {
-		if err := a.addFile(dir, name); err != nil {
-			return err
-		}
+	if err := a.addOtherFiles(dir, others, lists); err != nil {
+		return err
 	}
 	for _, f := range snap.Files {
 		if err := a.addData(f.Name, f.Size, func(w io.Writer) error { return snap.Copy(w, f) }); err != nil {
@@ -106,20 +96,46 @@ func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manife
 	return a.tar.Close()
 }
 
+// addOtherFiles adds the files that do not belong to the store. It may modify names, which is the
+// result of listOtherFiles.
+func (a *writer) addOtherFiles(dir string, names []string, lists []List) error {
+	// The archive carries the mark, because the state also goes back in time if an operator unpacks
+	// it with tar. See AfterRestore.
+	if !slices.Contains(names, restoredMark) {
+		if err := a.addBytes(dataPrefix+restoredMark, nil); err != nil {
+			return err
+		}
+	}
+
+	// A list copies its own files, because a plain copy could archive one that startup refuses.
+	for _, l := range lists {
+		if err := l.Copy(dir, a.addData); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return isInList(lists, name) }) {
+		if err := a.addFile(dir, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // listOtherFiles returns the files in dir that do not belong to a store, such as the bans. It
 // updates m.Bytes and m.Skipped.
 func listOtherFiles(dir string, m *Manifest) (names []string, err error) {
 	fsys := os.DirFS(dir)
 	err = fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
-		if local.Owns(name) || name == RocketMQDir || (staysInPlace(name) && filepath.Dir(name) == ".") {
-			if d.IsDir() {
-				return fs.SkipDir
-			}
+		switch {
+		case isExcluded(name) && d.IsDir():
+			return fs.SkipDir
+		case isExcluded(name):
 			return nil
-		}
-		if err != nil || d.IsDir() {
+		case err != nil || d.IsDir():
 			return err
 		}
+
+		// Unlike d, Stat follows a symbolic link, so a link to a file is archived as that file.
 		switch info, err := fs.Stat(fsys, name); {
 		case err == nil && info.Mode().IsRegular() && isValidName(name):
 			names, m.Bytes = append(names, name), m.Bytes+info.Size()
@@ -135,6 +151,12 @@ func listOtherFiles(dir string, m *Manifest) (names []string, err error) {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	return names, nil
+}
+
+// isExcluded reports whether listOtherFiles leaves out a path, with everything below it.
+func isExcluded(name string) bool {
+	isTopLevel := filepath.Dir(name) == "."
+	return local.Owns(name) || name == RocketMQDir || (isTopLevel && staysInPlace(name))
 }
 
 // writer writes the members of an archive and collects their checksums.

@@ -77,42 +77,55 @@ func (x *Index) makeRoom(wait bool) bool {
 
 // addLocked adds a range that is not covered yet.
 func (x *Index) addLocked(q store.Queue, r Range, records []Record) {
+	// Each span has its own posting lists, so a range extends the previous span whenever it can.
 	m := x.active
 	s := x.covered.after(q, r.From-1)
-	if s == nil || s.memtable != m || s.To != r.From || r.To-s.From > maxSpan {
+	canExtend := s != nil && s.memtable == m && s.To == r.From && r.To-s.From <= maxSpan
+	if !canExtend {
 		s = &span{Range: r, queue: q, number: uint32(len(m.spans)), witness: witness{offset: -1}, memtable: m}
 		m.spans = append(m.spans, s)
 		x.covered.insert(s)
 	}
 	s.To = r.To
 	m.records += len(records)
-
 	if n := len(records); n > 0 {
 		s.witness = witness{records[n-1].Offset, records[n-1].Sum}
 	}
+
 	for len(records) > 0 {
-		var terms [16]topicTerms
-		var offsets [len(terms)]posting
-		n, previous := 0, ""
-		for ; len(records) > 0 && n < len(terms); records = records[1:] {
-			switch rec, offset := &records[0], uint32(records[0].Offset-s.From); {
-			case rec.Topic == "":
-			case rec.Topic == previous && offsets[n-1].to == offset:
-				offsets[n-1].to++
-			default:
-				x.hasher.topicTerms(&terms[n], rec.Topic)
-				offsets[n], previous = posting{offset, offset + 1}, rec.Topic
-				n++
-			}
-		}
-		m.prefetch(s, terms[:n])
-		for i := range n {
-			t := &terms[i]
-			m.add(slotKey(t.whole, s), offsets[i])
-			m.add(slotKey(t.depth, s), offsets[i])
-			for _, level := range t.levels[:t.n] {
-				m.addTopic(m.add(slotKey(level, s), offsets[i]), t.whole)
-			}
+		records = x.addBatchLocked(s, records)
+	}
+}
+
+// addBatchLocked adds the postings of the first few records to the memtable of s, and returns the
+// other records. It hashes the whole batch first, so that memtable.prefetch can overlap the cache
+// misses.
+func (x *Index) addBatchLocked(s *span, records []Record) (rest []Record) {
+	var terms [16]topicTerms
+	var offsets [len(terms)]posting
+	n, previous := 0, ""
+	for ; len(records) > 0 && n < len(terms); records = records[1:] {
+		switch rec, offset := &records[0], uint32(records[0].Offset-s.From); {
+		case rec.Topic == "":
+		// Consecutive messages of one topic share a posting, and the topic is hashed only once.
+		case rec.Topic == previous && offsets[n-1].to == offset:
+			offsets[n-1].to++
+		default:
+			x.hasher.topicTerms(&terms[n], rec.Topic)
+			offsets[n], previous = posting{offset, offset + 1}, rec.Topic
+			n++
 		}
 	}
+
+	m := s.memtable
+	m.prefetch(s, terms[:n])
+	for i := range n {
+		t := &terms[i]
+		m.add(slotKey(t.whole, s), offsets[i])
+		m.add(slotKey(t.depth, s), offsets[i])
+		for _, level := range t.levels[:t.n] {
+			m.addTopic(m.add(slotKey(level, s), offsets[i]), t.whole)
+		}
+	}
+	return records
 }

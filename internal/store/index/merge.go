@@ -81,26 +81,30 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 			return err
 		}
 	}
+
 	var pieces []piece
-	var drained []int
+	var drained []int // the inputs that have run out of heads
 	for lowest := slices.Min(front); lowest != endOfInput; {
-		t := term(lowest >> 8)
+		// Collect the lists of the lowest term. An input has one for each span with that term.
+		t := term(lowest >> inputBits)
 		pieces, drained = pieces[:0], drained[:0]
-		for ; term(lowest>>8) == t; lowest = slices.Min(front) {
-			i := int(lowest & 0xFF)
+		for ; term(lowest>>inputBits) == t; lowest = slices.Min(front) {
+			i := int(lowest & inputMask)
 			in := inputs[i]
 			pieces = append(pieces, piece{in.targets[in.heads[0].span], in, &in.heads[0]})
 			in.heads = in.heads[1:]
-			if len(in.heads) > 0 {
-				front[i] = uint64(in.heads[0].term)<<8 | uint64(i)
-			} else {
-				front[i], drained = endOfInput, append(drained, i)
+			front[i] = in.front(i)
+			if len(in.heads) == 0 {
+				drained = append(drained, i)
 			}
 		}
 		if err := writeTerm(w, t, pieces); err != nil {
 			return err
 		}
-		for _, i := range drained { // Refill only now, because the pieces refer to the old heads.
+
+		// Refill only now, because the pieces refer to the old heads. That misses no list of t,
+		// because a scanner returns all heads of a term together.
+		for _, i := range drained {
 			if stopped() {
 				return store.ErrClosed
 			}
@@ -114,16 +118,28 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 	return nil
 }
 
-const endOfInput = math.MaxUint64
+// The layout of an entry of the front slice in mergeLists.
+const (
+	inputBits  = 8
+	inputMask  = 1<<inputBits - 1
+	endOfInput = math.MaxUint64 // above the entry of every term
+)
 
-// refill reads more list heads, and returns the input's new entry for the front slice in
-// mergeLists.
+// front returns the input's entry for the front slice in mergeLists.
+func (in *input) front(number int) uint64 {
+	if len(in.heads) == 0 {
+		return endOfInput
+	}
+	return uint64(in.heads[0].term)<<inputBits | uint64(number)
+}
+
+// refill reads more list heads, and returns the input's new entry for the front slice.
 func (in *input) refill(number int) (front uint64, err error) {
 	in.heads, err = in.next()
-	if err != nil || len(in.heads) == 0 {
+	if err != nil {
 		return endOfInput, err
 	}
-	return uint64(in.heads[0].term)<<8 | uint64(number), nil
+	return in.front(number), nil
 }
 
 // writeTerm writes one list for each span in which t occurs. Spans do not overlap, so merging the

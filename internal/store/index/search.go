@@ -112,12 +112,16 @@ func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end u
 // topics (see isNarrow). It then returns that list without having added any hits, so that the
 // caller can use readTopics instead.
 func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield bool) (end uint32, narrow *listHead, err error) {
-	opened, first := 0, len(s.hits)
+	// This is a leapfrog join of ranges. All offsets of the candidate are in the lists before list
+	// i, and every match below the candidate is in s.hits, so the search can stop at any point.
 	candidate := bounds
+	opened, earlierHits := 0, len(s.hits)
 	for i, seeks := 0, 0; candidate.from < bounds.to; seeks++ {
-		if seeks > maxSeeks || len(s.hits)-first == s.limit {
+		if seeks > maxSeeks || len(s.hits)-earlierHits == s.limit {
 			return candidate.from, nil, nil
 		}
+
+		// A hit needs all lists to be open, so there is none yet when a narrow list turns up.
 		c := &s.cursors[i]
 		if i == opened {
 			clauses[i].postings, err = s.open(c, sp, clauses[i].term)
@@ -129,14 +133,16 @@ func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield 
 				return 0, c.head, nil
 			}
 		}
+
 		p, ok, err := c.seek(candidate.from, &s.data)
-		if err != nil || !ok {
+		if err != nil || !ok { // Once one list has ended, nothing further can match.
 			return bounds.to, nil, err
 		}
-		if p.from >= candidate.to {
+		if p.from >= candidate.to { // List i has nothing below p, so the other lists skip ahead.
 			i, candidate = 0, posting{p.from, bounds.to}
 			continue
 		}
+
 		candidate = posting{max(candidate.from, p.from), min(candidate.to, p.to)}
 		i++
 		if i == len(clauses) {

@@ -140,38 +140,56 @@ func (f withTables) List(dir string) ([]string, error) {
 
 // survey fills in t, and returns the size of the blocks that it has read.
 func (r *Remains) survey(t *TableRemains, bounds Gap) (size int64, err error) {
-	const sampleSize = 64
-	inGap, last := false, bounds.First
+	// The keys of a damaged block are unknown, but a table is sorted. A gap therefore reaches from
+	// the last intact key before it to the first one after it, or else to the bounds of the table.
+	var gap *Gap // the gap that the previous block belongs to, or nil
+	last := bounds.First
 	err = eachBlock(r.fs, t.Path, func(h block.Handle, entries []entry) error {
 		size = int64(h.Offset + h.Length + block.TrailerLen)
 		if entries == nil {
-			if !inGap {
+			if gap == nil {
 				t.Gaps = append(t.Gaps, Gap{First: last, Last: bounds.Last, From: int64(h.Offset)})
+				gap = &t.Gaps[len(t.Gaps)-1]
 			}
-			inGap, t.Gaps[len(t.Gaps)-1].To = true, size
+			gap.To = size
 			return nil
 		}
-		if inGap {
-			t.Gaps[len(t.Gaps)-1].Last = entries[0].key
+
+		if gap != nil {
+			gap.Last = entries[0].key
 		}
-		inGap, last = false, entries[len(entries)-1].key
-		if !hasPrefix(entries[0].key, r.bulk) || !hasPrefix(last, r.bulk) {
-			t.blocks = append(t.blocks, h)
-			if t.first == nil {
-				t.first = entries[0].key
-			}
-		}
-		for _, e := range entries {
-			if hasPrefix(e.key, r.bulk) && e.isSet() {
-				t.Bulk, t.Sample = t.Bulk+1, append(t.Sample[:0], e.value[:min(len(e.value), sampleSize)]...)
-			}
-		}
+		gap, last = nil, entries[len(entries)-1].key
+		t.addIntactBlock(h, entries, r.bulk)
 		return nil
 	})
-	if inGap && t.Gaps[len(t.Gaps)-1].From > 0 && bytes.Equal(last, bounds.Last) {
-		t.Gaps = t.Gaps[:len(t.Gaps)-1] // only the index is lost
+
+	// If an intact block has ended with the table's last key, the damage after it is in the index
+	// and costs no key. A gap at position 0 follows no such block, and last is merely bounds.First.
+	onlyIndexIsLost := gap != nil && gap.From > 0 && bytes.Equal(last, bounds.Last)
+	if onlyIndexIsLost {
+		t.Gaps = t.Gaps[:len(t.Gaps)-1]
 	}
 	return size, err
+}
+
+// addIntactBlock counts the bulk keys of a block, and lists the block for Remains.Each if it has
+// other keys. Bulk keys can fill most of the disk, and Each would read them only to skip them.
+func (t *TableRemains) addIntactBlock(h block.Handle, entries []entry, bulk byte) {
+	const sampleSize = 64
+	first, last := entries[0].key, entries[len(entries)-1].key
+	if !hasPrefix(first, bulk) || !hasPrefix(last, bulk) {
+		t.blocks = append(t.blocks, h)
+		if t.first == nil {
+			t.first = first
+		}
+	}
+
+	for _, e := range entries {
+		if hasPrefix(e.key, bulk) && e.isSet() {
+			t.Bulk++
+			t.Sample = append(t.Sample[:0], e.value[:min(len(e.value), sampleSize)]...)
+		}
+	}
 }
 
 func hasPrefix(key []byte, first byte) bool { return len(key) > 0 && key[0] == first }

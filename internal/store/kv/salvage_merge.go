@@ -14,23 +14,24 @@ import (
 // Each calls f with the newest remaining value of each key that is not a bulk key, in order. It
 // holds one block of each table that overlaps the current key.
 func (r *Remains) Each(f func(key, value []byte) error) error {
-	var open tableCursors
-	for i, t := range r.Tables {
-		if len(t.blocks) > 0 {
-			heap.Push(&open, &tableCursor{table: i, blocks: t.blocks, entries: []entry{{key: t.first, trailer: notLoaded}}})
-		}
-	}
+	open := r.newCursors()
 	var last []byte
 	for len(open) > 0 {
 		c := open[0]
-		if e := &c.entries[0]; e.trailer != notLoaded && !bytes.Equal(e.key, last) {
+		e := &c.entries[0]
+
+		// The newest version of a key comes first. It hides the older ones even if it is a
+		// deletion, because the deleted key would otherwise come back.
+		isNewest := e.trailer != notLoaded && !bytes.Equal(e.key, last)
+		if isNewest {
 			last = e.key
-			if e.isSet() && !hasPrefix(e.key, r.bulk) {
-				if err := f(e.key, e.value); err != nil {
-					return err
-				}
+		}
+		if isNewest && e.isSet() && !hasPrefix(e.key, r.bulk) {
+			if err := f(e.key, e.value); err != nil {
+				return err
 			}
 		}
+
 		if err := r.advance(c); err != nil {
 			return err
 		}
@@ -43,7 +44,18 @@ func (r *Remains) Each(f func(key, value []byte) error) error {
 	return nil
 }
 
+// newCursors returns a heap of cursors that have not read any block yet.
+func (r *Remains) newCursors() (open tableCursors) {
+	for i, t := range r.Tables {
+		if len(t.blocks) > 0 {
+			heap.Push(&open, &tableCursor{table: i, blocks: t.blocks, entries: []entry{{key: t.first, trailer: notLoaded}}})
+		}
+	}
+	return open
+}
+
 // notLoaded is the trailer of an entry that stands for a table until its first key is reached.
+// It sorts before every real version of that key, so the table is loaded before one is chosen.
 const notLoaded = math.MaxUint64
 
 type tableCursor struct {

@@ -103,23 +103,31 @@ func (v *View) SkipAhead(q int, offset, origin int64) error {
 // each calls f for every entry of the queue. f may modify the entry. The changes are committed in
 // batches, and after a crash the whole operation starts over.
 func (t *txn) each(f func(e *entry) error) error {
-	for _, kind := range []byte{keyRetained, keyTombstone} {
-		for from := []byte{kind}; from != nil; {
-			batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps,
-				func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
-			for _, e := range batch {
-				if err == nil {
-					err = f(e)
-				}
-			}
-			if err == nil {
-				err = t.commitPartial()
-			}
-			if err != nil {
+	if err := t.eachOfKind(keyRetained, f); err != nil {
+		return err
+	}
+	return t.eachOfKind(keyTombstone, f)
+}
+
+func (t *txn) eachOfKind(kind byte, f func(e *entry) error) error {
+	// The view is sorted by topic, so the entries of all queues are mixed.
+	isInQueue := func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q }
+	for from := []byte{kind}; from != nil; {
+		batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps, isInQueue)
+		if err != nil {
+			return err
+		}
+		for _, e := range batch {
+			if err := f(e); err != nil {
 				return err
 			}
-			from = next
 		}
+
+		// A single commit at the end would keep the changes of the whole queue in memory.
+		if err := t.commitPartial(); err != nil {
+			return err
+		}
+		from = next
 	}
 	return nil
 }

@@ -19,35 +19,51 @@ type Loss struct {
 
 // EachAffected calls f for the sessions and groups that may have lost a message or a change.
 func (l Loss) EachAffected(r pebble.Reader, f func(name string)) error {
-	isLost := func(p store.Position) bool { return p.Offset < l.MessagesBelow }
-	isBehind := func(cursor []store.Position) bool {
-		return l.MessagesBelow > 0 && (len(cursor) == 0 || isLost(cursor[0]))
-	}
 	groups, err := Groups(r)
 	if err != nil {
 		return err
 	}
 	for i := range groups {
-		if g := &groups[i]; isBehind(g.Cursor) || slices.ContainsFunc(g.Outstanding, isLost) {
+		if g := &groups[i]; l.isBehind(g.Cursor) || slices.ContainsFunc(g.Outstanding, l.mayBeLost) {
 			f(g.Filter)
 		}
 	}
+
 	return EachSession(r, func(s *store.Session) error {
-		affected, err := l.MayHaveChanged(r, s)
-		ended := s.Ended()
-		for sub := range s.Filters() {
-			start, _ := ended.BacklogStart(sub.Start, sub.Since)
-			affected = affected || (sub.QoS > 0 && isBehind(s.Cursor) && isBehind(start))
-		}
-		if imported, ok := s.Imported(); ok && imported.From < l.MessagesBelow {
-			affected = true
-		}
-		affected = affected || slices.ContainsFunc(s.Inflight, func(in store.Inflight) bool { return !in.Released && isLost(in.At) })
-		if affected && store.KindOf(s.Client) != store.KindEvent {
+		mayHaveChanged, err := l.MayHaveChanged(r, s)
+		isAffected := mayHaveChanged || l.mayHaveLostMessage(s)
+		if isAffected && store.KindOf(s.Client) != store.KindEvent {
 			f(s.Client)
 		}
 		return err
 	})
+}
+
+func (l Loss) mayBeLost(p store.Position) bool { return p.Offset < l.MessagesBelow }
+
+// isBehind reports whether a reader at the given position has yet to pass the lost messages. The
+// log has a single queue, and a reader without a position starts at its beginning.
+func (l Loss) isBehind(at []store.Position) bool {
+	return l.MessagesBelow > 0 && (len(at) == 0 || l.mayBeLost(at[0]))
+}
+
+// mayHaveLostMessage reports whether a lost message may have been in the backlog of s, in its
+// imported backlog, or in flight to it.
+func (l Loss) mayHaveLostMessage(s *store.Session) bool {
+	ended := s.Ended()
+	for sub := range s.Filters() {
+		// A backlog begins at the cursor or at the subscription's start, whichever is later. QoS 0
+		// has no backlog.
+		start, _ := ended.BacklogStart(sub.Start, sub.Since)
+		if sub.QoS > 0 && l.isBehind(s.Cursor) && l.isBehind(start) {
+			return true
+		}
+	}
+	if imported, ok := s.Imported(); ok && imported.From < l.MessagesBelow {
+		return true
+	}
+	// A released QoS 2 message has arrived, and is never sent again.
+	return slices.ContainsFunc(s.Inflight, func(in store.Inflight) bool { return !in.Released && l.mayBeLost(in.At) })
 }
 
 // MayHaveChanged reports whether a session is known to have been connected at or after a lost

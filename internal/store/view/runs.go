@@ -15,39 +15,49 @@ const startChunk = 10000
 // r.Time, the earliest time at which the connections are known to have ended.
 func (t *Txn) EndRunsBelow(r *Record) error {
 	for {
-		type left struct {
-			client string
-			key    []byte
-		}
-		var list []left
-		err := t.Each([]byte{keyConnected}, func(key, _ []byte) error {
-			run, client := SplitNumber(key)
-			if run >= r.Run || len(list) == startChunk {
-				return kv.Stop
-			}
-			list = append(list, left{string(client), bytes.Clone(key)})
-			return nil
-		})
-		if err != nil || len(list) == 0 {
+		chunk, err := t.listConnectionsBelow(r.Run)
+		if err != nil || len(chunk) == 0 {
 			return err
 		}
-		for _, l := range list {
-			if err := t.MarkConnectionLost(r, l.client); err != nil {
+		for _, c := range chunk {
+			if err := t.MarkConnectionLost(r, c.client); err != nil {
 				return err
 			}
-			if err := t.Delete(l.key); err != nil {
+			// MarkConnectionLost leaves the entry in the index, where the next chunk would find it.
+			if err := t.Delete(c.key); err != nil {
 				return err
 			}
 		}
-		if len(list) < startChunk {
+		if len(chunk) < startChunk {
 			return nil
 		}
+
 		// Commit without advancing the view's offset. After a crash, the replay repeats this record
 		// and skips the sessions that are already updated.
 		if err := t.Apply(); err != nil {
 			return err
 		}
 	}
+}
+
+// connectionEntry is an entry in the index of connected sessions.
+type connectionEntry struct {
+	client string
+	key    []byte
+}
+
+// listConnectionsBelow returns up to startChunk connections from runs before the given one. They
+// are collected first, because the callback of Each must not write to the transaction.
+func (t *Txn) listConnectionsBelow(end int64) (list []connectionEntry, err error) {
+	err = t.Each([]byte{keyConnected}, func(key, _ []byte) error {
+		run, client := SplitNumber(key)
+		if run >= end || len(list) == startChunk {
+			return kv.Stop
+		}
+		list = append(list, connectionEntry{string(client), bytes.Clone(key)})
+		return nil
+	})
+	return list, err
 }
 
 // neverExpires is the session expiry interval of a session that does not expire.
