@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -113,39 +114,21 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	o.Prefix = cmp.Or(o.Prefix, registry.DefaultPrefix)
+	o.Timers = o.Timers.WithDefaults()
+	o.MaxFirstTopics = cmp.Or(o.MaxFirstTopics, 256)
+	o.TopicQueues = cmp.Or(o.TopicQueues, 8)
+	o.QueueFailover = cmp.Or(o.QueueFailover, 10*time.Second)
+	o.RouteInterval = cmp.Or(o.RouteInterval, 5*time.Second)
+
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, 1<<20)
+	o.MaxMessageBytes = cmp.Or(o.MaxMessageBytes, 4<<20-64<<10)
+	o.MaxPendingBytes = cmp.Or(o.MaxPendingBytes, 64<<20)
+	o.MaxRecentBytes = cmp.Or(o.MaxRecentBytes, 64<<20)
+	o.MaxIndexBytes = cmp.Or(o.MaxIndexBytes, 1<<30)
+
 	if o.Problems == nil {
 		o.Problems = health.NewTracker(o.Logger)
-	}
-	if o.Prefix == "" {
-		o.Prefix = registry.DefaultPrefix
-	}
-	o.Timers = o.Timers.WithDefaults()
-	if o.MaxFirstTopics == 0 {
-		o.MaxFirstTopics = 256
-	}
-	if o.TopicQueues == 0 {
-		o.TopicQueues = 8
-	}
-	if o.QueueFailover == 0 {
-		o.QueueFailover = 10 * time.Second
-	}
-	if o.RouteInterval == 0 {
-		o.RouteInterval = 5 * time.Second
-	}
-	if o.MaxBatchBytes == 0 {
-		o.MaxBatchBytes = 1 << 20
-	}
-	if o.MaxMessageBytes == 0 {
-		o.MaxMessageBytes = 4<<20 - 64<<10
-	}
-	if o.MaxPendingBytes == 0 {
-		o.MaxPendingBytes = 64 << 20
-	}
-	if o.MaxRecentBytes == 0 {
-		o.MaxRecentBytes = 64 << 20
-	}
-	if o.MaxIndexBytes == 0 {
-		o.MaxIndexBytes = 1 << 30
 	}
 	if !o.Address.IsValid() {
 		o.Address = netip.AddrFrom4([4]byte{127, 0, 0, 1})

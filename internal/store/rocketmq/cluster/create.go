@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,25 +51,19 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 			err = fmt.Errorf("only retired brokers have topic %q: %w", t.Name, remoting.ErrTopicNotExist)
 		}
 
+		// A denied route request wraps both errors. After a successful creation, the topic seems
+		// to be missing only because the name servers are late.
+		isMissing := errors.Is(err, remoting.ErrTopicNotExist) && !errors.Is(err, ErrRefused)
 		switch {
-		case err == nil && created == nil && c.mayBeInCreation(t):
-			err = fmt.Errorf("topic %q is not on all brokers yet", t.Name)
-		case err == nil && len(t.Writable()) > 0 && (time.Now().After(routeDeadline) || t.isOnAll(created)):
-			return nil
-		case err == nil && len(t.Writable()) > 0:
-			err = fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
 		case err == nil:
-			err = fmt.Errorf("no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
-		case errors.Is(err, ErrRefused):
-		case errors.Is(err, remoting.ErrTopicNotExist) && created == nil:
-			var e error
-			created, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name))
-			if e != nil {
-				err = e
-			}
+			err = c.checkRoute(t, created, routeDeadline)
+		case isMissing && created == nil:
+			var createErr error
+			created, createErr = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name))
+			err = cmp.Or(createErr, err)
 			routeDeadline = time.Now().Add(createTimeout)
 		}
-		if errors.Is(err, ErrRefused) {
+		if err == nil || errors.Is(err, ErrRefused) {
 			return err
 		}
 
@@ -82,6 +77,22 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		}
 		wait = min(2*wait, MaxBackoff)
 	}
+}
+
+// checkRoute returns nil if messages may be sent on the current route of t, and otherwise the
+// reason to wait. A route that is still growing would move MQTT topics to other queues, and break
+// the order of their messages. If the caller has just created t, created lists the brokers that
+// have it, and the route has to include them until the deadline has passed.
+func (c *Cluster) checkRoute(t *Topic, created []string, deadline time.Time) error {
+	switch {
+	case created == nil && c.mayBeInCreation(t):
+		return fmt.Errorf("topic %q is not on all brokers yet", t.Name)
+	case len(t.Writable()) == 0:
+		return fmt.Errorf("no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
+	case time.Now().After(deadline) || t.isOnAll(created):
+		return nil
+	}
+	return fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
 }
 
 // EnsureTopic is like EnsureTopicLocked, but acquires t.CreateLock itself.

@@ -179,30 +179,8 @@ var durabilityText = [...]string{
 // durabilityOf returns the durability of the weakest broker. If strict is true, the node fails any
 // message that a broker stored with weaker durability than configured.
 func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
-	worst := brokerDurability{level: durabilityDisk + 1}
-	if len(brokers) == 0 {
-		worst = brokerDurability{}
-	}
-
-	// Find the weakest setting, and the brokers that have it.
-	replicated := len(brokers) > 0
-	var reason, skipsSlave []string // broker names
-	for _, name := range slices.Sorted(maps.Keys(brokers)) {
-		k := brokers[name]
-		if k.level < worst.level {
-			worst = k
-			reason = nil
-		}
-		if k.level == worst.level && k.setting == worst.setting {
-			reason = append(reason, name)
-		}
-		if k.skipsSlave {
-			skipsSlave = append(skipsSlave, name)
-		}
-		replicated = replicated && k.replicated
-	}
-
-	where := strings.Join(reason, ", ")
+	names := slices.Sorted(maps.Keys(brokers)) // The same settings must yield the same text.
+	worst, where := findWeakest(brokers, names)
 	switch worst.level {
 	case durabilityUnknown:
 		where = "failed to read the settings of " + where
@@ -211,20 +189,44 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 	default:
 		where = worst.setting + " on " + where
 	}
-
 	text := durabilityText[worst.level] + " (" + where + ")"
+
+	replicated := len(brokers) > 0
+	var skipsSlave []string
+	for _, name := range names {
+		replicated = replicated && brokers[name].replicated
+		if brokers[name].skipsSlave {
+			skipsSlave = append(skipsSlave, name)
+		}
+	}
 	if replicated && worst.level != durabilityQuorum {
 		text += "; they are also replicated to a slave"
 	}
 	if len(skipsSlave) > 0 {
 		text += "; the master does not wait for a slave with inSyncReplicas=1 (" + strings.Join(skipsSlave, ", ") + ")"
 	}
+
 	// Only a broker that waits for its disk or a slave can report that the wait has timed out.
 	mayTimeOut := (replicated || worst.level == durabilityDisk) && worst.level != durabilityQuorum
 	if !strict && mayTimeOut {
 		text += "; with requireSendOk=false, messages are acknowledged even if a broker's flush or replication times out"
 	}
 	return durability{powerLoss: worst.level == durabilityDisk, text: text}
+}
+
+// findWeakest returns the durability of the first of the named brokers that has the lowest level,
+// and a list of all brokers with that setting. Without brokers, the level is durabilityUnknown.
+func findWeakest(brokers map[string]brokerDurability, names []string) (worst brokerDurability, where string) {
+	var weakest []string
+	for i, name := range names {
+		switch k := brokers[name]; {
+		case i == 0 || k.level < worst.level:
+			worst, weakest = k, []string{name}
+		case k.level == worst.level && k.setting == worst.setting:
+			weakest = append(weakest, name)
+		}
+	}
+	return worst, strings.Join(weakest, ", ")
 }
 
 // Accepting returns nil if at least one broker accepts messages, and otherwise an error that

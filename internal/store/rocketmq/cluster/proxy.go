@@ -66,38 +66,14 @@ type Resources struct {
 // ExamineProxy follows Examine if the client has found a proxy. It reports each missing resource
 // with the command that creates it.
 func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) []Finding {
-	var missing, withRegistry []string
-	topicOn := map[string]string{} // one topic for each broker's address
-	where := need.Cluster
-	for _, topic := range slices.Sorted(maps.Keys(need.Queues)) {
-		route, err := client.Route(ctx, topic)
-		if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
-			return []Finding{{Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
-		}
-
-		brokers := slices.DeleteFunc(route.Brokers, func(b remoting.Broker) bool {
-			return b.Addrs[masterID] == "" || (need.Cluster != "" && b.Cluster != need.Cluster)
-		})
-		if len(brokers) == 0 {
-			missing = append(missing, topic)
-		}
-		for _, b := range brokers {
-			topicOn[b.Addrs[masterID]] = topic
-			where = b.Cluster
-			if topic == need.Registry {
-				withRegistry = append(withRegistry, b.Name)
-			}
-		}
+	routes, err := surveyRoutes(ctx, client, need)
+	if err != nil {
+		return []Finding{{Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
 	}
 
-	// Unlike the other topics, the registry has to be on every broker.
-	if n := len(withRegistry); n > 0 && n < len(topicOn) {
-		missing = append(missing, need.Registry)
-	}
-
-	where = "-n NAMESRV -c " + cmp.Or(where, "CLUSTER")
+	where := "-n NAMESRV -c " + cmp.Or(routes.cluster, "CLUSTER")
 	found := []Finding{{LevelWarning, "the proxy hides the brokers' flush mode, retention time and clocks", proxyHint}}
-	for _, topic := range missing {
+	for _, topic := range routes.missing {
 		name := client.FullName(topic)
 		command := createTopicCommand(where, name, need.Queues[topic])
 		found = append(found, Finding{LevelError, "topic " + name + " has to be created", command})
@@ -106,7 +82,49 @@ func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) 
 		name := client.FullName(need.Users)
 		found = append(found, Finding{LevelWarning, "users cannot be stored without the topic " + name, createTopicCommand(where, name, 1)})
 	}
-	return append(found, examinePulls(ctx, client, topicOn, need.Group, where)...)
+	return append(found, examinePulls(ctx, client, routes.topicOn, need.Group, where)...)
+}
+
+// routeSurvey is what the routes of the required topics show. A proxy has no broker list, so they
+// are the only source of the brokers and of the cluster's name.
+type routeSurvey struct {
+	missing []string          // the topics that have to be created
+	topicOn map[string]string // one topic for each broker's address
+	cluster string            // empty if it is not configured and no topic exists
+}
+
+func surveyRoutes(ctx context.Context, client *remoting.Client, need Resources) (*routeSurvey, error) {
+	s := &routeSurvey{topicOn: map[string]string{}, cluster: need.Cluster}
+	isUnusable := func(b remoting.Broker) bool {
+		return b.Addrs[masterID] == "" || (need.Cluster != "" && b.Cluster != need.Cluster)
+	}
+
+	withRegistry := 0
+	for _, topic := range slices.Sorted(maps.Keys(need.Queues)) {
+		route, err := client.Route(ctx, topic)
+		if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
+			return nil, err
+		}
+
+		brokers := slices.DeleteFunc(route.Brokers, isUnusable)
+		if len(brokers) == 0 {
+			s.missing = append(s.missing, topic)
+		}
+		if topic == need.Registry {
+			withRegistry = len(brokers)
+		}
+		for _, b := range brokers {
+			s.topicOn[b.Addrs[masterID]] = topic
+			s.cluster = b.Cluster
+		}
+	}
+
+	// Unlike the other topics, the registry has to be on every broker. If it is on none, the loop
+	// has listed it already.
+	if withRegistry > 0 && withRegistry < len(s.topicOn) {
+		s.missing = append(s.missing, need.Registry)
+	}
+	return s, nil
 }
 
 func createTopicCommand(where, topic string, queues int32) string {

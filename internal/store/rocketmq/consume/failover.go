@@ -114,19 +114,35 @@ func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progre
 			continue
 		}
 		p = o.queues[cluster.ChooseQueue(rec.Topic, qs)]
+		// A tailer that has stopped advancing must not hold up the other queues forever.
 		if p == nil || p.waited >= orderSteps {
 			continue
 		}
-		for i := range p.pending {
-			if other := &p.pending[i]; other.Order.Time < rec.Order.Time && other.Topic == rec.Topic {
-				return p, false
-			}
+		if p.hasPendingBefore(rec) {
+			return p, false
 		}
-		if end, known := f.ends[p.q]; p.time < rec.Order.Time && (!known || p.next < end) {
-			return p, !known
+
+		// The messages that the other tailer has not read yet can be older only until it has
+		// reached the time of rec, or an end offset that was fetched after rec was read.
+		end, isEndKnown := f.ends[p.q]
+		reachedTime := p.time >= rec.Order.Time
+		reachedEnd := isEndKnown && p.next >= end
+		if !reachedTime && !reachedEnd {
+			return p, !isEndKnown
 		}
 	}
 	return nil, false
+}
+
+// hasPendingBefore reports whether the tailer has read an older message of rec's MQTT topic, and
+// has yet to deliver it.
+func (p *progress) hasPendingBefore(rec *store.Record) bool {
+	for i := range p.pending {
+		if other := &p.pending[i]; other.Order.Time < rec.Order.Time && other.Topic == rec.Topic {
+			return true
+		}
+	}
+	return false
 }
 
 // waitLocked releases o.mu until a tailer advances or a step has passed.
@@ -135,17 +151,19 @@ func (o *failoverOrder) waitLocked(ctx context.Context, p *progress, step <-chan
 		o.changed = make(chan struct{})
 	}
 	changed, waited := o.changed, p.waited
+
 	o.mu.Unlock()
+	timedOut := false
 	select {
 	case <-changed:
-		o.mu.Lock()
 	case <-ctx.Done():
-		o.mu.Lock()
 	case <-step:
+		timedOut = true
 		syncutil.Wake(p.overdue)
-		o.mu.Lock()
-		if p.waited == waited { // concurrent waiters count a step only once
-			p.waited++
-		}
+	}
+	o.mu.Lock()
+
+	if timedOut && p.waited == waited { // concurrent waiters count a step only once
+		p.waited++
 	}
 }

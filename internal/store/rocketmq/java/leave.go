@@ -352,33 +352,46 @@ func (p *Proxies) positionOf(b *cluster.Broker, m *message.Message) (store.Posit
 // findOldestUnfinished returns the store time, in Unix milliseconds, of the oldest message on b
 // that this node has read but the session has not finished with. It returns 0 if there is none.
 func (p *Proxies) findOldestUnfinished(ctx context.Context, one *departure, b *cluster.Broker) (oldest int64, err error) {
+	// The oldest unfinished message of a queue is either unacknowledged or the one at the cursor.
 	unfinished := slices.Clone(one.open)
 	for _, at := range one.cursor {
 		if at.Offset < p.source.Next(at.Queue) {
 			unfinished = append(unfinished, at)
 		}
 	}
+
 	for _, at := range unfinished {
 		q := p.logs.KnownLog(at.Queue)
 		// The retry topic has its own LMQ, which is handled separately.
 		if q == nil || q.Broker != b || q.Name.Topic == p.opts.RetryTopic {
 			continue
 		}
-		res, err := p.logs.PullOnce(ctx, q, q.Offsets.Broker(at.Offset), 1)
+		stored, found, err := p.findStoreTime(ctx, q, at.Offset)
 		if err != nil {
 			return 0, err
 		}
-		err = cluster.EachMessage(res.Body, func(m *message.Message) error {
-			if oldest == 0 || m.StoreTimestamp < oldest {
-				oldest = m.StoreTimestamp
-			}
-			return cluster.ErrStop
-		})
-		if err != nil && !errors.Is(err, cluster.ErrStop) {
-			return 0, err
+		if found && (oldest == 0 || stored < oldest) {
+			oldest = stored
 		}
 	}
 	return oldest, nil
+}
+
+// findStoreTime returns the store time, in Unix milliseconds, of the message at a logical offset.
+// found is false if the broker returns no message, as it does after retention has deleted it.
+func (p *Proxies) findStoreTime(ctx context.Context, q *logical.Log, offset int64) (ms int64, found bool, err error) {
+	res, err := p.logs.PullOnce(ctx, q, q.Offsets.Broker(offset), 1)
+	if err != nil {
+		return 0, false, err
+	}
+	err = cluster.EachMessage(res.Body, func(m *message.Message) error {
+		ms = m.StoreTimestamp
+		return cluster.ErrStop
+	})
+	if errors.Is(err, cluster.ErrStop) {
+		return ms, true, nil
+	}
+	return 0, false, err
 }
 
 // findEntrySince returns the offset of the first LMQ entry that was stored at or after the given

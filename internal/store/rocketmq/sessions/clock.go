@@ -48,16 +48,7 @@ func (j *clockJudge) step(system, inUse time.Time, others sessionlog.Clocks, now
 	if wasWrong {
 		tolerance -= returnMargin
 	}
-	var witnesses []uint64
-	supporters := 1
-	for process, t := range others.Nodes {
-		if agreesWithAny(t, cluster.MaxClockSkew, others.Brokers...) {
-			witnesses = append(witnesses, process)
-		}
-		if agreesWithAny(system, tolerance, t) {
-			supporters++
-		}
-	}
+	witnesses, supporters := countVotes(system, tolerance, others)
 	isConfirmed := agreesWithAny(system, tolerance, others.Brokers...)
 	isWrong := !isConfirmed && len(witnesses) >= supporters
 
@@ -69,16 +60,33 @@ func (j *clockJudge) step(system, inUse time.Time, others sessionlog.Clocks, now
 		j.witnesses, j.ahead = witnesses, system.Sub(others.Nodes[witnesses[0]])
 	}
 
+	// Without a supporter, even the last node has no reason to give up a time that brokers confirm.
+	isDoubtful := isWrong || supporters == 1
 	switch {
-	case others.Current && isConfirmed:
+	case others.Current && isConfirmed: // No vote could overrule a broker, so do not wait for any.
 		return system
 	case !hasAllVotes:
 		return time.Time{}
-	// Without a supporter, even the last node has no reason to give up a time that brokers confirm.
-	case (isWrong || supporters == 1) && agreesWithAny(inUse, cluster.MaxClockSkew, others.Brokers...):
+	case isDoubtful && agreesWithAny(inUse, cluster.MaxClockSkew, others.Brokers...):
 		return inUse
 	case isWrong:
 		return others.Nodes[witnesses[0]]
 	}
 	return system
+}
+
+// countVotes returns the other nodes that agree with a broker, and the number of nodes that agree
+// with the system clock. That number includes this node, so a clock is never outvoted without a
+// witness.
+func countVotes(system time.Time, tolerance time.Duration, others sessionlog.Clocks) (witnesses []uint64, supporters int) {
+	supporters = 1
+	for process, t := range others.Nodes {
+		if agreesWithAny(t, cluster.MaxClockSkew, others.Brokers...) {
+			witnesses = append(witnesses, process)
+		}
+		if agreesWithAny(system, tolerance, t) {
+			supporters++
+		}
+	}
+	return witnesses, supporters
 }

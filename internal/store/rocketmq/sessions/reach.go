@@ -108,6 +108,8 @@ func (r *reach) hear(process, seq uint64, status []byte, now time.Time) {
 // be verified for the sake of other nodes.
 func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluster.Broker) {
 	maps.DeleteFunc(r.peers, func(_ uint64, p peerReach) bool { return now.Sub(p.readAt) > r.timeout })
+
+	// A failing broker drops out of r.usable, so that its times start over when it returns.
 	before := r.usable
 	r.status, r.usable = reachStatus{}, map[uint64]brokerReach{}
 	for _, h := range brokers {
@@ -116,6 +118,7 @@ func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluste
 			r.status.failing = append(r.status.failing, id)
 			continue
 		}
+
 		b, known := before[id]
 		if !known {
 			b.usableSince = now
@@ -123,20 +126,34 @@ func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluste
 				b.usableSince = now.Add(r.skew)
 			}
 		}
-		if !r.anyPeer(func(p peerReach) bool { return slices.Contains(p.failing, id) }) {
+
+		isDoubted := r.anyPeer(func(p peerReach) bool { return slices.Contains(p.failing, id) })
+		switch {
+		case !isDoubted:
 			b.doubtedAt = time.Time{}
-		} else {
+		case b.doubtedAt.IsZero():
+			b.doubtedAt = now
+		case r.mayConfirm(b, h.WorkedAt, now):
+			r.status.working = append(r.status.working, id)
+		}
+		if isDoubted {
 			doubted = append(doubted, h.Broker)
-			if b.doubtedAt.IsZero() {
-				b.doubtedAt = now
-			} else if h.WorkedAt.After(b.doubtedAt) && now.Sub(h.WorkedAt) < r.timeout/2 && now.Sub(b.usableSince) >= r.timeout {
-				r.status.working = append(r.status.working, id)
-			}
 		}
 		r.usable[id] = b
 	}
+
 	r.decide(brokers, now)
 	return doubted
+}
+
+// mayConfirm reports whether this node may list a doubted broker as working, which can make the
+// complaining node disconnect its clients.
+func (r *reach) mayConfirm(b brokerReach, workedAt, now time.Time) bool {
+	// An older success could precede a general outage that this node has yet to notice.
+	hasFreshSuccess := workedAt.After(b.doubtedAt) && now.Sub(workedAt) < r.timeout/2
+	// After a general outage, the other node needs time to notice that the broker has returned.
+	isStable := now.Sub(b.usableSince) >= r.timeout
+	return hasFreshSuccess && isStable
 }
 
 func (r *reach) decide(brokers []cluster.Health, now time.Time) {

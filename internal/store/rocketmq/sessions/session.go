@@ -1,12 +1,14 @@
 package sessions
 
 import (
+	"context"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
 // Change appends a change to the session log; see store.Store.
@@ -89,33 +91,21 @@ func (k *Keeper) dropForeignPositions(sess *store.Session) {
 // includes queues in which the session has no position, because their topic may have been created
 // after the session subscribed.
 func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
-	var v []store.Position
-	at := map[store.Queue]bool{}
 	ctx, cancel := k.cluster.QueryContext()
 	defer cancel()
+
+	// The previous node left no record of what it sent last, so only the ends are a safe bound.
+	var ends []store.Position
+	seen := map[store.Queue]bool{}
 	add := func(key store.Queue) {
-		if at[key] {
-			return
+		if !seen[key] {
+			seen[key] = true
+			ends = append(ends, store.Position{Queue: key, Offset: k.findEnd(ctx, key)})
 		}
-		at[key] = true
-		end := store.Position{Queue: key, Offset: store.UnknownEnd}
-		if q := k.logs.KnownLog(key); q != nil {
-			if offset, err := k.logs.FindEnd(ctx, q); err == nil {
-				end.Offset = offset
-			}
-		}
-		v = append(v, end)
 	}
-	for _, t := range k.findTopics(sess.Subscriptions) {
-		r := k.cluster.KnownTopic(t)
-		if r == nil { // This process has not fetched the topic's route yet.
-			var err error
-			r, err = k.cluster.FetchTopicOnce(ctx, t)
-			if err != nil {
-				continue
-			}
-		}
-		for _, q := range k.logs.LogsOf(r) {
+
+	for _, name := range k.findTopics(sess.Subscriptions) {
+		for _, q := range k.findLogs(ctx, name) {
 			add(q.Key)
 		}
 	}
@@ -123,7 +113,32 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	for _, p := range sess.Cursor {
 		add(p.Queue)
 	}
-	return v
+	return ends
+}
+
+// findLogs returns the queues of a RocketMQ topic, or none if its route cannot be fetched.
+func (k *Keeper) findLogs(ctx context.Context, name string) []*logical.Log {
+	if t := k.cluster.KnownTopic(name); t != nil {
+		return k.logs.LogsOf(t)
+	}
+	t, err := k.cluster.FetchTopicOnce(ctx, name)
+	if err != nil {
+		return nil
+	}
+	return k.logs.LogsOf(t)
+}
+
+// findEnd returns the end offset of a queue, or store.UnknownEnd if the queue is unreachable.
+func (k *Keeper) findEnd(ctx context.Context, key store.Queue) int64 {
+	q := k.logs.KnownLog(key)
+	if q == nil {
+		return store.UnknownEnd
+	}
+	end, err := k.logs.FindEnd(ctx, q)
+	if err != nil {
+		return store.UnknownEnd
+	}
+	return end
 }
 
 // findTopics returns the RocketMQ topics that may contain messages for the subscriptions.

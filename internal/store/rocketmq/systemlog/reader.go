@@ -144,32 +144,47 @@ func (r *Reader) run() {
 			return
 		}
 		if err == nil {
-			if r.down != nil {
-				r.log.outages.end(r.down, false)
-				r.down = nil
-			}
+			r.endOutage()
 			continue
 		}
-		r.compared = false
+
+		r.compared = false // The broker may come back with a different log.
 		if ctx.Err() != nil {
 			return
 		}
+		// The reader can do without the broker of an obsolete segment, because compare then moves
+		// on to a later one. If compare itself has failed, repeating it at once would spin.
 		if wasCompared && r.q.chain.Load().isObsolete(r.segment) {
-			continue // The reader can do without that broker.
+			continue
 		}
-		r.setReadErr(err)
-		r.progress.failGoals(err)
-		if r.down == nil {
-			r.down = r.failingQueue()
-			if r.log.outages.noteOutage(r.down, false) {
-				r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
-					"topic", r.down.Name.Topic, "broker", r.down.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
-			}
-		}
-		if !r.caughtUp {
-			r.setCatchUpErr(err)
-		}
+		r.noteFailure(err)
 		syncutil.Sleep(ctx, cluster.RetryDelay)
+	}
+}
+
+// noteFailure reports a failed step to the goroutines that wait for the queue, and logs the
+// beginning of an outage.
+func (r *Reader) noteFailure(err error) {
+	// In this order, awaitOffset either sees the error or has added a goal that fails here.
+	r.setReadErr(err)
+	r.progress.failGoals(err)
+
+	if r.down == nil {
+		r.down = r.failingQueue()
+		if r.log.outages.noteOutage(r.down, false) {
+			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
+				"topic", r.down.Name.Topic, "broker", r.down.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
+		}
+	}
+	if !r.caughtUp {
+		r.setCatchUpErr(err)
+	}
+}
+
+func (r *Reader) endOutage() {
+	if r.down != nil {
+		r.log.outages.end(r.down, false)
+		r.down = nil
 	}
 }
 
@@ -189,24 +204,14 @@ func (r *Reader) step(ctx context.Context) error {
 	if err := r.followStart(ctx); err != nil {
 		return err
 	}
+
 	r.remaining.Store(r.end - r.checkpoint.Offset)
 	if !r.caughtUp && r.checkpoint.Offset >= r.end {
 		if r.needsAnotherRound() {
 			return r.compare(ctx)
 		}
-		if err := r.log.view.Begin(r.q.Number); err != nil {
-			return &viewError{err}
-		}
-		if r.syncWithView() {
-			return nil
-		}
-		r.caughtUp = true
-		r.setCatchUpErr(nil)
-		r.publishProgress()
-		select {
-		case <-r.ready:
-		default:
-			close(r.ready)
+		if err := r.finishCatchUp(); err != nil || !r.caughtUp {
+			return err
 		}
 	}
 
@@ -215,28 +220,63 @@ func (r *Reader) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	outcome, next := res.Outcome(r.pull.Next)
-	r.limit.isBehind = res.NextOffset < res.MaxOffset
-	r.generation = cmp.Or(r.generation, res.Generation)
-	seal := r.chain.sealOf(r.segment)
-	next, end := r.chain.offsetOf(r.segment, next), r.chain.offsetOf(r.segment, res.MaxOffset)
-	if res.Generation != r.generation || outcome == remoting.Truncated || (seal != nil && res.MaxOffset <= seal.Offset) {
-		r.compared = false // The broker may now be serving a different log.
+	return r.handleResponse(ctx, &res)
+}
+
+// finishCatchUp tells the view that the reader has reached the end of the queue. It sets
+// r.caughtUp, unless the view sends the reader to another offset.
+func (r *Reader) finishCatchUp() error {
+	if err := r.log.view.Begin(r.q.Number); err != nil {
+		return &viewError{err}
+	}
+	if r.syncWithView() {
 		return nil
 	}
+
+	r.caughtUp = true
+	r.setCatchUpErr(nil)
+	r.publishProgress()
+	select {
+	case <-r.ready: // The reader has caught up before, and has had to start over since.
+	default:
+		close(r.ready)
+	}
+	return nil
+}
+
+// handleResponse acts on the response to the pull at r.pull.Next.
+func (r *Reader) handleResponse(ctx context.Context, res *remoting.PullResult) error {
+	outcome, next := res.Outcome(r.pull.Next)
+	next, end := r.chain.offsetOf(r.segment, next), r.chain.offsetOf(r.segment, res.MaxOffset)
+	r.limit.isBehind = res.NextOffset < res.MaxOffset
+	r.generation = cmp.Or(r.generation, res.Generation)
+
+	// In each of these cases, the broker may now be serving a different log. Applying the response
+	// could mix the records of two histories, so the next step compares the checkpoint first.
+	move := r.chain.sealOf(r.segment)
+	hasReconnected := res.Generation != r.generation
+	lacksSeal := move != nil && res.MaxOffset <= move.Offset
+	if hasReconnected || lacksSeal || outcome == remoting.Truncated {
+		r.compared = false
+		return nil
+	}
+
 	r.progress.endPull(end)
 	if !r.caughtUp {
 		r.setCatchUpErr(errCatchingUp) // An earlier outage is no longer the reason.
 	}
+
 	switch {
 	case outcome == remoting.Messages:
-		return r.handleMessages(ctx, &res)
+		return r.handleMessages(ctx, res)
 	case outcome == remoting.Missing && r.pull.Next < res.MinOffset:
+		// Retention has deleted records that this node has not read, so its view may be outdated.
 		if err := r.rebuild(next, true); err != nil {
 			return err
 		}
 		return r.seek(end)
 	case outcome == remoting.Missing:
+		// The broker has lost messages in the middle of the queue, and asking again would not help.
 		r.checkpoint = logical.Checkpoint{Offset: next}
 		r.jump()
 		return r.apply(nil)
@@ -350,22 +390,29 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 	s, move := r.segment, r.chain.sealOf(r.segment)
 	var entries []view.Entry
 	var found *seal
-	n, next := int64(0), logical.Checkpoint{Offset: r.pull.Next}
+	n, next := int64(0), logical.Checkpoint{Offset: r.pull.Next} // next has a broker offset
 	err := cluster.EachMessage(res.Body, func(m *message.Message) error {
 		n++
-		if m.QueueOffset < next.Offset {
+		if m.QueueOffset < next.Offset { // The view must not get a record twice.
 			return nil
 		}
 		next = logical.CheckpointAfter(m)
+
+		// Whatever follows the seal is not part of the log. Once the chain names a seal, the
+		// segment ends at that offset, even if the broker now has another message there.
 		found = s.sealIn(m)
-		if (move == nil && found != nil) || (move != nil && m.QueueOffset >= move.Offset) {
+		isNewSeal := move == nil && found != nil
+		reachedKnownSeal := move != nil && m.QueueOffset >= move.Offset
+		if isNewSeal || reachedKnownSeal {
 			return cluster.ErrStop
 		}
+
 		r.q.Writer.noteRead(next.Key, m.QueueOffset)
 		r.q.starts.noteMessage(m)
 		entries = r.appendEntries(entries, m)
 		return nil
 	})
+
 	switch {
 	case err == nil:
 		if next.Offset == r.pull.Next { // The response contained no usable message.
@@ -373,29 +420,38 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		}
 		res.NextOffset = next.Offset
 		r.pull.Advance(res, n)
-		s.noteUnsealed(next.Offset)
+		s.noteUnsealed(next.Offset) // The Writer's stored batches may be waiting for this proof.
 		r.q.starts.noteFirst(s.base + res.MinOffset)
 		r.q.Writer.settle()
 	case !errors.Is(err, cluster.ErrStop):
 		return err
 	case move == nil:
-		r.jump()
-		err := r.q.findSeal(ctx, r.chain, found.After, next.Offset)
-		r.adoptChain()
-		if err != nil || !r.compared || r.chain.sealOf(s) == nil {
-			return err
-		}
-		return r.handleMessages(ctx, res) // The end of the segment is known now.
+		return r.handleNewSeal(ctx, res, found.After, next.Offset)
 	case next.Offset == move.Offset+1 && next.Key != move.Key: // The broker has lost the seal.
 		r.compared = false
 		return nil
 	}
+
 	next.Offset = r.chain.offsetOf(s, next.Offset)
 	r.checkpoint = next
-	if r.chain.at(next.Offset) != s {
+	if r.chain.at(next.Offset) != s { // The reader has passed the seal.
 		r.jump()
 	}
 	return r.apply(entries)
+}
+
+// handleNewSeal handles a response with a seal that the chain does not name. Only the first seal of
+// a segment ends it, and a reader that has jumped into the segment may have missed that one. No
+// record of the response is therefore applied until the broker offsets [from, to) are searched.
+func (r *Reader) handleNewSeal(ctx context.Context, res *remoting.PullResult, from, to int64) error {
+	s := r.segment
+	r.jump()
+	err := r.q.findSeal(ctx, r.chain, from, to)
+	r.adoptChain()
+	if err != nil || !r.compared || r.chain.sealOf(s) == nil {
+		return err // A later step continues at the unchanged checkpoint.
+	}
+	return r.handleMessages(ctx, res) // The end of the segment is known now.
 }
 
 // appendEntries appends the records of a message of the current segment.
