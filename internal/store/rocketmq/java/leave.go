@@ -137,10 +137,12 @@ func (p *Proxies) moveSession(one *departure) {
 		}
 		p.moveOnEachBroker(ctx, one, p.findLogs(filter), group, lmq, func(l lmqRef) (at int64, move bool, err error) {
 			if _, known := oldest[l.b]; !known {
-				oldest[l.b], err = p.findOldestUnfinished(ctx, one, l.b)
-			}
-			if err != nil {
-				return 0, false, err
+				// A failure must not be cached, because 0 means that nothing is unfinished.
+				stored, err := p.findOldestUnfinished(ctx, one, l.b)
+				if err != nil {
+					return 0, false, err
+				}
+				oldest[l.b] = stored
 			}
 			return p.findFirstPending(ctx, one, filter, group, l, oldest[l.b])
 		})
