@@ -60,6 +60,11 @@ func TestMaskURLs(t *testing.T) {
 		"mqtt://a:1,ws://b:2/x":              "mqtt://a:1,ws://b:2/********",
 		"use https:// or http://host/":       "use https:// or http://host/",
 		"ready: http://[::1]:9090/readyz":    "ready: http://[::1]:9090/readyz",
+		"(see http://host/a#b), or":          "(see http://host/********), or",
+		"http://host/keys: 404":              "http://host/********: 404",
+		"http://host: 404, http://host, or":  "http://host: 404, http://host, or",
+		`http://host/a"b and`:                "http://host/******** and",
+		"http://host/readyz?token=a":         "http://host/********",
 	} {
 		if got := maskURLs(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
