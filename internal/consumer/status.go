@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -255,8 +254,8 @@ func (c *Condition) problems(s *Status) (all []health.Problem) {
 		all = append(all, p)
 	}
 	if s.State == Stalled {
-		text := fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d: %s", s.Lag, c.lastError())
-		all = append(all, health.BridgeStalled.New(bridge+strings.TrimSuffix(text, ": ")))
+		text := fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d", s.Lag)
+		all = append(all, health.BridgeStalled.New(bridge+text).WithCause(c.lastError()))
 	}
 	if c.rejections > 0 {
 		text := fmt.Sprintf("has dropped %d rejected messages in a row, and now drops one per retry", c.rejections)

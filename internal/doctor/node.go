@@ -221,22 +221,16 @@ func (n *localNode) readiness(ctx context.Context) (all []health.Problem, drain 
 		return nil, state
 	}
 	if status != http.StatusOK {
-		p := parseProblem(lines[0])
+		p := health.ParseLine(lines[0])
 		// the RocketMQ findings report the error more concisely
 		p.Text, _, _ = strings.Cut(p.Text, " err=")
 		p.Critical = true
 		return []health.Problem{p}, ""
 	}
 	for _, line := range lines[1:] {
-		all = append(all, parseProblem(line))
+		all = append(all, health.ParseLine(line))
 	}
 	return all, ""
-}
-
-// parseProblem is the inverse of health.Problem.Line.
-func parseProblem(line string) health.Problem {
-	text, hint, _ := strings.Cut(line, "; ")
-	return health.Problem{Text: text, Hint: hint}
 }
 
 func findingOf(p health.Problem) Finding {
@@ -271,8 +265,7 @@ func examineCluster(o *admin.Overview) []Finding {
 	if o == nil || o.Cluster == nil || o.Cluster.Error == "" {
 		return nil
 	}
-	cause, hint, _ := strings.Cut(o.Cluster.Error, "; ")
-	return []Finding{{Level: Doubtful, Text: cause, Hint: hint}}
+	return []Finding{findingOf(health.ParseLine(o.Cluster.Error))}
 }
 
 // examineDiscards warns if the node discards most of the messages that it reads from RocketMQ.

@@ -28,13 +28,13 @@ func (n *Node) configurationProblems() []health.Problem {
 	all := slices.Clone(n.cfg.Risks)
 	if keys := n.auth.keySet; keys != nil {
 		if err := keys.Err(); err != nil {
-			all = append(all, health.TokenKeysUnavailable.New("failed to fetch jwtKeysUrl: "+err.Error()))
+			all = append(all, health.TokenKeysUnavailable.New("failed to fetch jwtKeysUrl").WithCause(err.Error()))
 		}
 	}
 	if last := n.control.ReloadError; last != nil {
 		if err := last.Load(); err != nil && *err != nil {
-			text := "the configuration is invalid, so the previous one is still in effect: " + (*err).Error()
-			all = append(all, health.ConfigurationNotReloaded.New(strings.ReplaceAll(text, "\n", " ")))
+			p := health.ConfigurationNotReloaded.New("the configuration is invalid, so the previous one is still in effect")
+			all = append(all, p.WithCause(strings.ReplaceAll((*err).Error(), "\n", " ")))
 		}
 	}
 	return all

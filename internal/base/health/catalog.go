@@ -176,6 +176,8 @@ var (
 	FileNotReloaded = Reloads.declare(Kind{
 		Name: "FileNotReloaded",
 		Hint: "fix the file and it will be reloaded; the node would not start with it",
+
+		PrivateCause: true,
 	})
 	RestartRequired = Reloads.declare(Kind{Name: "RestartRequired", Hint: "restart the node"})
 
@@ -194,6 +196,8 @@ var (
 	ConfigurationNotReloaded = Configuration.declare(Kind{
 		Name: "ConfigurationNotReloaded",
 		Hint: "fix it and send SIGHUP again, because the node would not start with it",
+
+		PrivateCause: true,
 	})
 	SettingsDiffer = Configuration.declare(Kind{
 		Name: "SettingsDiffer",

@@ -12,7 +12,11 @@
 // "disconnect it (rocketmqtt clients disconnect ID)". The console shows a button instead.
 package health
 
-import "errors"
+import (
+	"cmp"
+	"errors"
+	"strings"
+)
 
 // Problem is a condition that needs an operator's attention. It lasts as long as its cause.
 type Problem struct {
@@ -24,6 +28,9 @@ type Problem struct {
 	Critical bool   `json:"critical,omitempty" doc:"The node is not serving clients, or is not accepting messages."`
 
 	Subject Subject `json:"subject,omitzero" doc:"The client, user, group or bridge that the text names. Absent if the problem is one of the node."`
+
+	// summary is Text without the cause that WithCause has appended, or "" if there is no cause.
+	summary string
 }
 
 // Subject is what a problem affects. If it affects several, this is the worst or the latest case.
@@ -52,6 +59,25 @@ const (
 // Is reports whether p is of the given kind.
 func (p Problem) Is(k *Kind) bool { return p.Name == k.Name }
 
+// WithCause returns p with a cause, such as the text of an error, appended to its text. It ignores
+// an empty cause.
+func (p Problem) WithCause(cause string) Problem {
+	if cause != "" {
+		p.summary = cmp.Or(p.summary, p.Text)
+		p.Text += ": " + cause
+	}
+	return p
+}
+
+// WithoutPrivateCause returns p without its cause if its kind has Kind.PrivateCause. Only the node
+// that detected the problem can do this, because JSON does not keep the cause apart.
+func (p Problem) WithoutPrivateCause() Problem {
+	if p.summary != "" && kindOf(p.Name).PrivateCause {
+		p.Text, p.summary = p.summary, ""
+	}
+	return p
+}
+
 // WithHint returns p with a remedy that is more specific than the catalog's. It ignores an empty
 // hint.
 func (p Problem) WithHint(hint string) Problem {
@@ -73,12 +99,21 @@ func (p Problem) About(kind, name string) Problem {
 	return p
 }
 
+const hintSeparator = "; "
+
 // Line formats p as "text; remedy", which is the format of the /readyz endpoint.
 func (p Problem) Line() string {
 	if p.Hint == "" {
 		return p.Text
 	}
-	return p.Text + "; " + p.Hint
+	return p.Text + hintSeparator + p.Hint
+}
+
+// ParseLine is the inverse of Line, for a program that has only a node's text. The result has no
+// name. If the text itself contains "; ", its end becomes a part of the hint.
+func ParseLine(line string) Problem {
+	text, hint, _ := strings.Cut(line, hintSeparator)
+	return Problem{Text: text, Hint: hint}
 }
 
 // Lines returns the Line of each problem.

@@ -24,6 +24,9 @@ type Kind struct {
 	TTL time.Duration
 	// OnlyWith keeps a problem out of Tracker.Report unless there is one of these kinds too.
 	OnlyWith []*Kind
+	// PrivateCause means that the cause may quote a file, so it must not be sent to other nodes.
+	// The cause has to be added with Problem.WithCause or Tracker.Observe.
+	PrivateCause bool
 
 	group Group
 }

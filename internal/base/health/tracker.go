@@ -124,14 +124,13 @@ func (t *Tracker) Clear(kind *Kind, key string) {
 }
 
 // Observe takes the result of an operation that is repeated. A success clears p. A failure raises
-// p, with err appended to its text and to the log fields.
+// p, with err as its cause and as the last log field.
 func (t *Tracker) Observe(err error, key string, p Problem, fields ...any) {
 	if err == nil {
 		t.Clear(kindOf(p.Name), key)
 		return
 	}
-	p.Text += ": " + err.Error()
-	t.Raise(key, p, append(slices.Clip(fields), "err", err)...)
+	t.Raise(key, p.WithCause(err.Error()), append(slices.Clip(fields), "err", err)...)
 }
 
 // Forget removes the raised problems of a kind, except for the given keys. It logs nothing, because

@@ -151,10 +151,7 @@ var (
 )
 
 func withoutSecrets(p Problem) Problem {
-	if p.Is(health.ConfigurationNotReloaded) || p.Is(health.FileNotReloaded) {
-		// The cause may quote the file.
-		p.Text, _, _ = strings.Cut(p.Text, ": ")
-	}
+	p = p.WithoutPrivateCause()
 	p.Text, p.Hint = urlInText.ReplaceAllString(p.Text, "$1$2"), urlInText.ReplaceAllString(p.Hint, "$1$2")
 	p.Response, p.Link = "", ""
 	return p

@@ -16,7 +16,8 @@ func TestAnnouncedProblemsAreBoundedAndHaveNoSecrets(t *testing.T) {
 	down := health.BridgeDown.New(`"https://u:SECRET@host/SECRET?k=SECRET" ` + strings.Repeat("<é", 1000))
 	down.Response = "SECRET"
 	all := append(slices.Repeat([]Problem{down}, 20),
-		health.FileNotReloaded.New("a file failed to reload: line 1: SECRET"), health.CertificateExpired.New("c.pem has expired"))
+		health.FileNotReloaded.New("a file failed to reload").WithCause("line 1: SECRET"),
+		health.CertificateExpired.New("c.pem has expired"))
 
 	r := (&Cluster{local: &Admin{}}).report(&Overview{Problems: all})
 	encoded, _ := json.Marshal(r.Problems)
