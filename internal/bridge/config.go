@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
@@ -155,7 +156,4 @@ func (a Address) URL() string {
 }
 
 // String returns the address without its query, which may contain a secret.
-func (a Address) String() string {
-	a.Path, _, _ = strings.Cut(a.Path, "?")
-	return a.URL()
-}
+func (a Address) String() string { return redact.URL(a.URL()) }

@@ -8,10 +8,10 @@ import (
 	"io"
 	"math"
 	"net"
-	"net/url"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
@@ -173,10 +173,7 @@ func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, socket *mete
 		return socket, socket, nil
 	}
 	nc, err = client.Open(ctx, o)
-	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-		err = withURL.Err // the URL may contain a secret
-	}
-	return nc, last.Load(), err
+	return nc, last.Load(), redact.Error(err)
 }
 
 func (d *dialer) connectPacket(t terms) *mqtt.Connect {

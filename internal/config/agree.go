@@ -2,12 +2,10 @@ package config
 
 import (
 	"cmp"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 )
 
@@ -135,15 +133,6 @@ func presence(value string) string {
 		return ""
 	}
 	return "set"
-}
-
-// urlOrigin keeps the scheme and the host of a URL, because the rest is often a credential.
-func urlOrigin(value string) string {
-	u, err := url.Parse(redact.URL(value))
-	if err != nil {
-		return ""
-	}
-	return u.Scheme + "://" + strings.ToLower(u.Host)
 }
 
 // bridgeHosts omits the paths and queries of a bridge's addresses. It ignores their order, so that

@@ -4,7 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // The conf files, in the order in which they are read.
@@ -71,7 +72,7 @@ func (k *Key) mask(v string) string {
 }
 
 // hidden is displayed in place of a secret.
-const hidden = "********"
+const hidden = redact.Mask
 
 // Keys returns all keys in the order in which the conf files and the documentation list them.
 func Keys() []Key {
@@ -102,18 +103,7 @@ func secret(k *Key) { k.Secret = true }
 
 // secretQuery marks a key whose value is a URL. The URL's query string is masked, because it may
 // contain a secret.
-func secretQuery(k *Key) {
-	k.Redact = func(v string) string {
-		base, query, _ := strings.Cut(v, "?")
-		if strings.Contains(base, "@") || (query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@")) {
-			return hidden // the URL has a password, which may itself contain a question mark
-		}
-		if query == "" {
-			return v
-		}
-		return base + "?" + hidden
-	}
-}
+func secretQuery(k *Key) { k.Redact = redact.MaskQuery }
 
 // keepSpaces marks a key whose value must not be trimmed, because it has to match a value in
 // another system byte for byte. The Java proxy does not trim values either.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer/webhook"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
@@ -35,7 +36,7 @@ func webhookFields(s instance[Webhook]) []Key {
 	return []Key{
 		field(s, "url", "", urls(), func(w *Webhook) *string { return &w.URL },
 			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretQuery, reloadable,
-			mustAgreeAs(urlOrigin)),
+			mustAgreeAs(redact.Origin)),
 		field(s, "topics", "", filters, func(w *Webhook) *[]string { return &w.Filters },
 			"The topics to post. Only QoS 1 and 2 messages survive an outage.", reloadable, mustAgreeAs(unordered(";"))),
 		field(s, "secret", "", texts(), func(w *Webhook) *string { return &w.secret },

@@ -3,34 +3,22 @@ package doctor
 import (
 	"bytes"
 	"encoding/json"
-	"regexp"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // The node and package config never show a secret key. A bundle goes to strangers, so it also hides
 // values that an operator may see, but that some services use as a credential.
 
-const masked = "********"
-
-// urlParts captures the scheme, the host, and what follows the host.
-var urlParts = regexp.MustCompile(`(\w://)(?:[^\s/?#]*@)?([^\s/?#,]*)((?:[/?#]\S*[^\s":;,)])?)`)
-
-// maskURLs keeps only the scheme and the host of each URL in text. The path of a webhook is often
-// all that it takes to post there.
-func maskURLs(text string) string {
-	return urlParts.ReplaceAllStringFunc(text, func(url string) string {
-		m := urlParts.FindStringSubmatch(url)
-		if rest := m[3]; len(rest) > 1 && rest != "/readyz" {
-			m[3] = "/" + masked
-		}
-		return m[1] + m[2] + m[3]
-	})
-}
+// maskURLs keeps only the scheme and the host of each URL in text, and the path of doctor's own
+// health check.
+func maskURLs(text string) string { return redact.MaskPaths(text, "/readyz") }
 
 // maskSetting hides account names, because some brokers take a token as the user name.
 func maskSetting(key, value string) string {
 	if value != "" && (strings.HasSuffix(key, "username") || strings.HasSuffix(key, "AccessKey")) {
-		return masked
+		return redact.Mask
 	}
 	return maskURLs(value)
 }

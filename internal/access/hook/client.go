@@ -10,11 +10,11 @@ import (
 	"mime"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
@@ -110,7 +110,7 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 		a, err = q.endpoint.decode(resp)
 		a, err = advisor.explain(q.endpoint, resp, a, err)
 	} else {
-		err = withHint(withoutURL(err), advisor.forError(err))
+		err = withHint(redact.Error(err), advisor.forError(err))
 	}
 	if err != nil {
 		if ctx.Err() == nil { // a canceled context means that the client disconnected
@@ -185,13 +185,4 @@ func fetch(c *http.Client, r *http.Request) (*response, error) {
 	}
 	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	return &response{status: resp.StatusCode, mediaType: mediaType, allow: resp.Header.Get("Allow"), body: b}, nil
-}
-
-// withoutURL removes the URL that net/http adds to errors, since its query may contain a password.
-func withoutURL(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
-		return u.Err
-	}
-	return err
 }

@@ -167,7 +167,7 @@ func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
 	advisor := advisor{files: new(TLS).files(), urlKey: "jwtKeysUrl"}
 	switch {
 	case err != nil:
-		return nil, withHint(withoutURL(err), advisor.forError(err))
+		return nil, withHint(redact.Error(err), advisor.forError(err))
 	case resp.status/100 == 3:
 		return nil, withHint(resp.statusError(), advisor.forStatus(resp, ""))
 	case resp.status != http.StatusOK:

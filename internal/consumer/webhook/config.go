@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -50,7 +51,7 @@ func (w *Config) Address() (string, error) {
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.User != nil {
 		return "", errors.New("want an http or https URL without a user; credentials belong in the headers")
 	}
-	return u.Scheme + "://" + u.Host + u.EscapedPath(), nil
+	return redact.ParsedURL(u), nil
 }
 
 // Describe implements consumer.Spec.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -32,16 +32,11 @@ func (b *Bridge) withholdContent() {
 // pathHider returns a function that removes the paths of the bridges' URLs from a text, because
 // many services put a token there.
 func pathHider(bridges []Bridge) func(string) string {
-	// The longest comes first, because one URL may begin with another.
-	slices.SortFunc(bridges, func(a, b Bridge) int { return cmp.Compare(len(b.Address), len(a.Address)) })
-	var pairs []string
+	var addresses []string
 	for _, b := range bridges {
-		scheme, rest, _ := strings.Cut(b.Address, "://")
-		if host, path, _ := strings.Cut(rest, "/"); path != "" {
-			pairs = append(pairs, b.Address, scheme+"://"+host+"/...", rest, host+"/...")
-		}
+		addresses = append(addresses, b.Address)
 	}
-	return strings.NewReplacer(pairs...).Replace
+	return redact.PathHider(addresses)
 }
 
 // IsStandby reports whether the entry is from a node that leaves the bridge to another one.

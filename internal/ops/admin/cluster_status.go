@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // status is what a node announces. It is a format between releases.
@@ -143,16 +144,12 @@ func summarizeProblems(all []Problem) []Problem {
 	return slices.Clone(chosen)
 }
 
-var (
-	// urlInText captures the scheme and the host of a URL. Any other part can hold a token.
-	urlInText = regexp.MustCompile(`(\w+://)(?:[^\s/"]*@)?([^\s/?#"]*)[^\s"]*`)
-	// consoleURL matches the URLs that are safe to link to.
-	consoleURL = regexp.MustCompile(`^https?://[\w.:\[\]-]+$`)
-)
+// consoleURL matches the URLs that are safe to link to.
+var consoleURL = regexp.MustCompile(`^https?://[\w.:\[\]-]+$`)
 
 func withoutSecrets(p Problem) Problem {
 	p = p.WithoutPrivateCause()
-	p.Text, p.Hint = urlInText.ReplaceAllString(p.Text, "$1$2"), urlInText.ReplaceAllString(p.Hint, "$1$2")
+	p.Text, p.Hint = redact.KeepOrigins(p.Text), redact.KeepOrigins(p.Hint)
 	p.Response, p.Link = "", ""
 	return p
 }

@@ -8,9 +8,9 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 )
 
@@ -81,9 +81,7 @@ func decodeProblem(r io.Reader, status int, statusLine string) error {
 
 // explainTransportError adds a remedy to the error of a request that got no response.
 func explainTransportError(err error) error {
-	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		err = wrapped.Err // omit the URL, which may contain a password
-	}
+	err = redact.Error(err)
 	switch {
 	case errors.Is(err, ErrNoLocalNode):
 		return err

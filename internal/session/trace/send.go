@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
@@ -65,8 +66,7 @@ func (s *Exporter) send(ctx context.Context, batch []span) error {
 	req.URL.RawQuery = s.query
 	res, err := s.client.Do(req)
 	if err != nil {
-		// unwrap the error, because its own text would reveal the URL's query
-		return &temporaryError{error: fmt.Errorf("%s: %w", s.url, errors.Unwrap(err))}
+		return &temporaryError{error: fmt.Errorf("%s: %w", s.url, redact.Error(err))}
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode/100 == 2 {
