@@ -89,7 +89,7 @@ func download(ctx context.Context, client *http.Client, url string) ([]byte, err
 	status, content, err := exchange(ctx, client, url, "", maxPartBytes+1)
 	switch {
 	case err != nil:
-		return nil, errors.New(lastCause(err.Error()))
+		return nil, errors.New(lastCause(err))
 	case len(content) > maxPartBytes:
 		return nil, fmt.Errorf("the response is larger than %d MiB", maxPartBytes>>20)
 	case status != http.StatusOK:

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -10,28 +11,40 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // examineCertificates reports when the configured certificate files expire, and why clients may
-// reject them.
-func examineCertificates(cfg *config.Config, now time.Time) (found []Finding) {
+// reject them. It also returns the problems that are among the findings.
+func examineCertificates(cfg *config.Config, now time.Time) (found []Finding, problems []health.Problem) {
 	chains, errs := node.LoadCertificates(cfg)
 	for _, err := range errs {
-		found = append(found, Finding{Level: Broken, Text: err.Error(), Hint: "TLS listeners cannot start with these files"})
+		f := Finding{Level: Broken, Text: err.Error(), Hint: "TLS listeners cannot start with these files"}
+		if e, ok := errors.AsType[*config.KeyError](err); ok { // listeners can share a setting
+			f.Key = "setting " + e.Key
+		}
+		found = append(found, f)
 	}
+
 	// The problems come first, because Examine keeps only the first finding about each file.
-	for _, p := range certs.Problems(chains, now) {
-		found = append(found, findingOf(p))
-	}
+	var valid []Finding
 	for _, c := range chains {
-		if c.Problem(now) == nil {
-			found = append(found, examineChain(cfg, c))
+		key := "certificate " + c.Path
+		if p := c.Problem(now); p != nil {
+			found, problems = append(found, withKey(key, findingOf(*p))), append(problems, *p)
+		} else {
+			valid = append(valid, withKey(key, examineChain(cfg, c)))
 		}
 	}
-	return found
+	return append(found, valid...), problems
+}
+
+func withKey(key string, f Finding) Finding {
+	f.Key = key
+	return f
 }
 
 // examineChain reports on a chain that is within its validity period.

@@ -36,39 +36,41 @@ const (
 // Examine checks for problems that prevent message delivery. It checks the RocketMQ name servers
 // and their registered brokers, the TLS certificate and the health of the local node, and it sends
 // one test message through that node, after making sure that the node is what answers on its port.
-// The checks run concurrently and take less than 5 s in total.
+// The checks on the network run concurrently, and take less than 5 s in total.
 func Examine(ctx context.Context, cfg *config.Config, login endpoint.Credentials) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	var checks []func(context.Context) []Finding
+	aboutFiles, fileProblems := examineCertificates(cfg, time.Now())
+
+	var checks []func() []Finding
 	if cfg.Store.Type == config.StoreRocketMQ {
 		for _, addr := range cfg.RocketMQ.NameServers {
-			checks = append(checks, func(ctx context.Context) []Finding { return examineRocketMQ(ctx, *cfg, addr) })
+			checks = append(checks, func() []Finding { return examineRocketMQ(ctx, *cfg, addr) })
 		}
 	}
 	checks = append(checks,
-		func(context.Context) []Finding { return examineCertificates(cfg, time.Now()) },
-		func(ctx context.Context) []Finding { return examineBroker(ctx, cfg, login) })
+		func() []Finding { return aboutFiles },
+		func() []Finding { return examineBroker(ctx, cfg, login, fileProblems) })
+
 	found := make([][]Finding, len(checks))
 	var all sync.WaitGroup
 	for i, check := range checks {
-		all.Go(func() { found[i] = check(ctx) })
+		all.Go(func() { found[i] = check() })
 	}
 	all.Wait()
-	var list []Finding
-	// removes duplicates, because several name servers list the same brokers
+	return firstOfEachKey(slices.Concat(found...))
+}
+
+// firstOfEachKey removes the findings whose key an earlier finding has.
+func firstOfEachKey(all []Finding) (kept []Finding) {
 	seen := map[string]bool{}
-	for _, some := range found[:len(found)-1] {
-		for _, f := range some {
-			what, _, _ := strings.Cut(f.Text, ": ")
-			if !seen[what] {
-				list = append(list, f)
-			}
-			seen[what] = true
+	for _, f := range all {
+		if f.Key == "" || !seen[f.Key] {
+			kept = append(kept, f)
 		}
+		seen[f.Key] = true
 	}
-	// The node repeats the problem of a certificate file, unless it serves another version.
-	return append(list, slices.DeleteFunc(found[len(found)-1], func(f Finding) bool { return slices.Contains(list, f) })...)
+	return kept
 }
 
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
@@ -76,7 +78,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	problems := health.NewTracker(nil)
 	client, err := node.NewClient(&cfg, problems, nil)
 	if err != nil {
-		return []Finding{{Level: Broken, Text: err.Error()}}
+		return []Finding{{Key: "client", Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
 	need := node.RocketMQResources(&cfg)
@@ -90,15 +92,13 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		found = append(found, channel.Examine(ctx, client, need)...)
 	}
 	for i, f := range found {
-		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {
-			found[i].Text = before + " does not answer: " + lastCause(why)
+		if f.Cause != nil {
+			found[i].Text += ": " + lastCause(f.Cause)
 		}
 	}
 	// Other rejections are ignored, because they concern permissions that only this check needs.
-	for _, p := range problems.List(health.RocketMQ) {
-		if p.Is(health.RocketMQAccountRejected) {
-			return append([]Finding{{Level: Broken, Text: p.Text, Hint: p.Hint}}, found...)
-		}
+	if addr, p, ok := problems.FirstRaised(health.RocketMQAccountRejected); ok {
+		return append([]Finding{{Key: p.Name + " " + addr, Level: Broken, Text: p.Text, Hint: p.Hint}}, found...)
 	}
 	return found
 }
@@ -113,10 +113,11 @@ func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 	return cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))
 }
 
-// lastCause returns the innermost error of a formatted error chain. The outer errors are redundant,
-// because each finding already says what was attempted.
-func lastCause(chain string) string {
-	links := strings.Split(chain, ": ")
+// lastCause returns the end of an error's text, such as "connection refused". The rest is
+// redundant, because each finding already says what was attempted. Unwrapping would not do, because
+// the innermost errors of DNS, TLS and RocketMQ have prefixes of their own.
+func lastCause(err error) string {
+	links := strings.Split(err.Error(), ": ")
 	last := links[len(links)-1]
 	if last == context.DeadlineExceeded.Error() || last == "i/o timeout" {
 		return "timeout"

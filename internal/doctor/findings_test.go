@@ -160,3 +160,13 @@ func TestProblemsFromReadyz(t *testing.T) {
 		expectLines(t, []string{strings.Join(got, " ")}, c.want)
 	}
 }
+
+func TestFindingsMergeByKeyNotByWording(t *testing.T) {
+	var texts []string
+	for _, f := range firstOfEachKey([]Finding{
+		{Key: "a", Text: "broker: 1ms"}, {Key: "b", Text: "broker: 2ms"}, {Key: "a", Text: "reworded"}, {Text: "x"}, {Text: "x"},
+	}) {
+		texts = append(texts, f.Text)
+	}
+	expectLines(t, texts, "broker: 1ms", "broker: 2ms", "x", "x")
+}

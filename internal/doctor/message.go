@@ -57,7 +57,7 @@ func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentia
 	}
 	c, err := dialListener(ctx, l)
 	if err != nil {
-		return []Finding{notDelivered(addr, lastCause(err.Error()), "if the broker is running, "+sameConfigurationHint)}
+		return []Finding{notDelivered(addr, lastCause(err), "if the broker is running, "+sameConfigurationHint)}
 	}
 	defer func() { _ = c.Close() }()
 	id, err := n.connect(ctx, c, l, login)
@@ -96,7 +96,7 @@ func (n *localNode) examineWithoutLogin(ctx context.Context, l *config.Listener)
 		err = client.SendProxyHeader(nc, l.Balancers)
 	}
 	if err != nil {
-		return []Finding{notDelivered(addr, lastCause(err.Error()), "if the broker is running, "+sameConfigurationHint)}
+		return []Finding{notDelivered(addr, lastCause(err), "if the broker is running, "+sameConfigurationHint)}
 	}
 	if !n.awaitAccept(ctx) {
 		version, _ := identifyProgram(ctx, l)
@@ -162,7 +162,7 @@ func describeFailure(err error) string {
 	if _, ok := errors.AsType[*mqtt.Error](err); ok {
 		return err.Error()
 	}
-	return lastCause(err.Error())
+	return lastCause(err)
 }
 
 // isForeign reports whether doctor's connection is known to have reached another program than the

@@ -36,9 +36,14 @@ type localNode struct {
 	foreignExporter bool
 }
 
-// examineBroker checks the health of the node that runs with cfg, and what answers on its ports.
-func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Credentials) []Finding {
+// examineBroker checks the health of the node that runs with cfg, and what answers on its ports. It
+// omits the problems that doctor has found by itself. The node has the same problem as a
+// certificate file, unless it serves another version of that file.
+func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Credentials, known []health.Problem) []Finding {
 	n := findLocalNode(ctx, cfg)
+	if o := n.overview; o != nil {
+		o.Problems = slices.DeleteFunc(o.Problems, func(p health.Problem) bool { return slices.Contains(known, p) })
+	}
 	found, ready := n.examineHealth(ctx)
 	switch {
 	case !ready:
@@ -210,11 +215,11 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 }
 
 // readiness returns the problems that /readyz reveals, which have no names, or the state of a
-// drain.
+// drain. It has to parse them, because that endpoint has only its released text format.
 func (n *localNode) readiness(ctx context.Context) (all []health.Problem, drain string) {
 	status, response, err := fetch(ctx, &n.exporter, n.exporterURL("/readyz"), "")
 	if err != nil {
-		return []health.Problem{{Critical: true, Text: "the health check failed: " + lastCause(err.Error()), Hint: checkLogHint}}, ""
+		return []health.Problem{{Critical: true, Text: "the health check failed: " + lastCause(err), Hint: checkLogHint}}, ""
 	}
 	lines := strings.Split(response, "\n")
 	if state, ok := strings.CutPrefix(lines[0], admin.DrainingText+": "); ok {
@@ -251,7 +256,7 @@ func findingOf(p health.Problem) Finding {
 func (n *localNode) socketFinding(sentence string) Finding {
 	f := Finding{
 		Level: Doubtful, Hint: sameConfigurationHint,
-		Text: fmt.Sprintf("%s no node answers at %s: %s", sentence, node.SocketPath(n.cfg), lastCause(n.socketErr.Error())),
+		Text: fmt.Sprintf("%s no node answers at %s: %s", sentence, node.SocketPath(n.cfg), lastCause(n.socketErr)),
 	}
 	if errors.Is(n.socketErr, fs.ErrPermission) {
 		f.Hint = "run doctor with sudo, or as the broker's user"

@@ -186,6 +186,18 @@ func (t *Tracker) IsRaised(kind *Kind, key string) bool {
 	return found
 }
 
+// FirstRaised returns the raised problem of a kind that has the lowest key. It calls no source.
+func (t *Tracker) FirstRaised(kind *Kind) (key string, p Problem, found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range slices.SortedFunc(maps.Keys(t.raised), compareIDs) {
+		if id.name == kind.Name {
+			return id.key, t.raised[id].Problem, true
+		}
+	}
+	return "", Problem{}, false
+}
+
 // List returns the problems of one group. Unless the group is sorted by text, the raised problems
 // come first, by name and key, and the sources follow in the order in which they were added.
 func (t *Tracker) List(g Group) (all []Problem) {

@@ -17,7 +17,7 @@ func Examine(ctx context.Context, client *remoting.Client, need cluster.Resource
 		return nil
 	}
 	return []cluster.Finding{{
-		Level: cluster.LevelWarning, Hint: remedy(client, need.Channel),
+		Key: "channel", Level: cluster.LevelWarning, Hint: remedy(client, need.Channel),
 		Text: fmt.Sprintf("nodes need the topic %s to see and ask each other: %v", client.FullName(need.Channel), err),
 	}}
 }

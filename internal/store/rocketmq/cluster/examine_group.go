@@ -28,9 +28,9 @@ func ExamineGroup(ctx context.Context, client *remoting.Client, need Resources) 
 		}
 		if conf["coldDataFlowControlEnable"] == "true" {
 			found = append(found, Finding{
-				LevelWarning,
-				fmt.Sprintf("broker %s has coldDataFlowControlEnable=true: group %s reads old messages slowly", name, need.Group),
-				"remove rocketmqGroup, because the default group is exempt, or raise cgColdReadThreshold on the broker",
+				Key: "cold-data " + name, Level: LevelWarning,
+				Text: fmt.Sprintf("broker %s has coldDataFlowControlEnable=true: group %s reads old messages slowly", name, need.Group),
+				Hint: "remove rocketmqGroup, because the default group is exempt, or raise cgColdReadThreshold on the broker",
 			})
 		}
 	}
@@ -39,7 +39,7 @@ func ExamineGroup(ctx context.Context, client *remoting.Client, need Resources) 
 
 func pullsRejected(broker, group string) Finding {
 	return Finding{
-		LevelError, fmt.Sprintf("broker %s rejects all pulls of group %s", broker, group),
-		"remove rocketmqGroup, because the default group is exempt, or set rejectPullConsumerEnable=false on the broker",
+		Key: "pulls-rejected " + broker, Level: LevelError, Text: fmt.Sprintf("broker %s rejects all pulls of group %s", broker, group),
+		Hint: "remove rocketmqGroup, because the default group is exempt, or set rejectPullConsumerEnable=false on the broker",
 	}
 }

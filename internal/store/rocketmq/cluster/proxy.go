@@ -68,19 +68,27 @@ type Resources struct {
 func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) []Finding {
 	routes, err := surveyRoutes(ctx, client, need)
 	if err != nil {
-		return []Finding{{Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
+		return []Finding{{Key: "no-routes", Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
 	}
 
 	where := "-n NAMESRV -c " + cmp.Or(routes.cluster, "CLUSTER")
-	found := []Finding{{LevelWarning, "the proxy hides the brokers' flush mode, retention time and clocks", proxyHint}}
+	found := []Finding{{
+		Key: "hidden-settings", Level: LevelWarning,
+		Text: "the proxy hides the brokers' flush mode, retention time and clocks", Hint: proxyHint,
+	}}
 	for _, topic := range routes.missing {
 		name := client.FullName(topic)
 		command := createTopicCommand(where, name, need.Queues[topic])
-		found = append(found, Finding{LevelError, "topic " + name + " has to be created", command})
+		found = append(found, Finding{
+			Key: "no-topic " + name, Level: LevelError, Text: "topic " + name + " has to be created", Hint: command,
+		})
 	}
 	if _, err := client.Route(ctx, need.Users); errors.Is(err, remoting.ErrTopicNotExist) {
 		name := client.FullName(need.Users)
-		found = append(found, Finding{LevelWarning, "users cannot be stored without the topic " + name, createTopicCommand(where, name, 1)})
+		found = append(found, Finding{
+			Key: "no-topic " + name, Level: LevelWarning,
+			Text: "users cannot be stored without the topic " + name, Hint: createTopicCommand(where, name, 1),
+		})
 	}
 	return append(found, examinePulls(ctx, client, routes.topicOn, need.Group, where)...)
 }
@@ -136,7 +144,10 @@ func examinePulls(ctx context.Context, client *remoting.Client, topicOn map[stri
 	name := client.FullGroupName(group)
 	create := "mqadmin updateSubGroup " + where + " -g " + name
 	if len(topicOn) == 0 && group != PullGroup {
-		return []Finding{{LevelWarning, "group " + name + " is needed too, but cannot be checked without a topic", create}}
+		return []Finding{{
+			Key: "unchecked-group", Level: LevelWarning,
+			Text: "group " + name + " is needed too, but cannot be checked without a topic", Hint: create,
+		}}
 	}
 
 	addrs := slices.Sorted(maps.Keys(topicOn))
@@ -146,13 +157,16 @@ func examinePulls(ctx context.Context, client *remoting.Client, topicOn map[stri
 		f := &found[slices.Index(addrs, addr)]
 		switch refused, _ := errors.AsType[*remoting.ResponseError](err); {
 		case err == nil:
-			f.Text = "broker " + addr + ": responds"
+			*f = Finding{Key: "pulls " + addr, Text: "broker " + addr + ": responds"}
 		case refused != nil && refused.Code == remoting.CodeGroupNotExist:
-			*f = Finding{LevelError, "group " + name + " has to be created", create}
+			*f = Finding{Key: "no-group", Level: LevelError, Text: "group " + name + " has to be created", Hint: create}
 		case refused != nil && refused.Code == remoting.CodeNoSubscription:
 			*f = pullsRejected(addr, name)
 		default:
-			*f = Finding{LevelError, fmt.Sprintf("broker %s cannot be read: %v", addr, err), "check the broker and the account's rights"}
+			*f = Finding{
+				Key: "pulls-fail " + addr, Level: LevelError,
+				Text: fmt.Sprintf("broker %s cannot be read: %v", addr, err), Hint: "check the broker and the account's rights",
+			}
 		}
 	})
 	return found

@@ -45,7 +45,7 @@ func examineRetention(broker string, conf map[string]string, sessionExpiry time.
 	}
 
 	text := fmt.Sprintf("sessions can outlive their messages on %s: %s, but sessions %s", broker, setting, expiry)
-	return []Finding{{Level: LevelWarning, Text: text, Hint: retentionHint}}
+	return []Finding{{Key: "retention " + broker, Level: LevelWarning, Text: text, Hint: retentionHint}}
 }
 
 // ExamineRetention returns a finding for each broker on which sessions can outlive their messages.
