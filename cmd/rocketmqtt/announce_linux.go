@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 )
 
 // Each broker reports its directories on a socket that is named after its configuration and its
@@ -25,7 +27,7 @@ const (
 
 // confPrefix returns the start of the socket names of the brokers that run with conf.
 func confPrefix(conf string) string {
-	path := absolute(conf)
+	path := fsutil.Abs(conf)
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 )
 
@@ -66,15 +67,8 @@ func (a *archiveFile) commit() error {
 	} else if err != nil {
 		return err
 	}
-	syncDir(filepath.Dir(a.final))
+	fsutil.TrySyncDir(filepath.Dir(a.final))
 	return nil
-}
-
-func syncDir(path string) {
-	if dir, err := os.Open(path); err == nil { //nolint:gosec // the operator chose the path
-		_ = dir.Sync() // not every system can sync a directory
-		_ = dir.Close()
-	}
 }
 
 func (a *archiveFile) copyInPlace() error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/setup"
@@ -96,8 +97,8 @@ func (c *initCommand) chooseDir(stderr io.Writer) {
 	case c.Conf == "":
 		printError(stderr, fmt.Errorf("note: using ./%s; for the installed service, run this command with sudo", defaultConfDir))
 	}
-	c.Conf = absolute(cmp.Or(c.Conf, defaultConfDir))
-	c.CAKey = absolute(cmp.Or(c.CAKey, c.defaultCAKey()))
+	c.Conf = fsutil.Abs(cmp.Or(c.Conf, defaultConfDir))
+	c.CAKey = fsutil.Abs(cmp.Or(c.CAKey, c.defaultCAKey()))
 }
 
 func (c *initCommand) path(name string) string { return filepath.Join(c.Conf, name) }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
@@ -76,7 +77,7 @@ func (c *initCommand) chooseClusterDirs() (dataDir string, err error) {
 	if s := c.source(""); s.namesDataDir() { // as in the image
 		dataDir, _ = s.dataDir() // only conf files can be unreadable
 	}
-	return absolute(dataDir), err
+	return fsutil.Abs(dataDir), err
 }
 
 // moveToCluster writes a cluster's configuration beside an existing broker's files. It changes

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
@@ -29,7 +30,7 @@ func (c *initCommand) chooseDataDir() (dir, value string, err error) {
 		if part := s.unresolvedPart(); part != "" {
 			return "", "", unresolvedError(part)
 		}
-		return absolute(dir), absolute(dir), nil
+		return fsutil.Abs(dir), fsutil.Abs(dir), nil
 	}
 
 	// Only ./conf has its data beside it, because a directory can hold several conf directories.
@@ -60,5 +61,5 @@ func noteOtherStore(stderr io.Writer, d *setupDescription) {
 	}
 	printError(stderr, fmt.Errorf("note: the new broker does not use the sessions and messages in %s\n"+
 		"to keep them, run rocketmqtt %s FILE --data-dir %s, and %s it with --conf %s before the first start",
-		absolute(defaultDataDir), save, defaultDataDir, load, termtext.ShellWord(d.Conf)))
+		fsutil.Abs(defaultDataDir), save, defaultDataDir, load, termtext.ShellWord(d.Conf)))
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/setup"
 )
 
@@ -40,8 +41,8 @@ func (w *confWriter) write(files []setup.File, replaceable string) error {
 			return err
 		}
 	}
-	syncDir(w.dir)
-	syncDir(filepath.Dir(w.caKey))
+	fsutil.TrySyncDir(w.dir)
+	fsutil.TrySyncDir(filepath.Dir(w.caKey))
 	return nil
 }
 

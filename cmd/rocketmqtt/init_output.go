@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/setup"
@@ -53,7 +54,7 @@ func (c *initCommand) describe() (*setupDescription, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &setupDescription{Conf: c.Conf, DataDir: absolute(cfg.Store.DataDir)}
+	d := &setupDescription{Conf: c.Conf, DataDir: fsutil.Abs(cfg.Store.DataDir)}
 	if cfg.Store.Type == config.StoreRocketMQ {
 		d.NameServers = strings.Join(cfg.RocketMQ.NameServers, ";")
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
@@ -29,12 +30,12 @@ type announcement struct {
 }
 
 func (s *source) announcement(cfg *config.Config) announcement {
-	a := announcement{workDir: absolute(".")}
+	a := announcement{workDir: fsutil.Abs(".")}
 	if cfg.Store.Persistence {
-		a.dataDir = absolute(cfg.Store.DataDir)
+		a.dataDir = fsutil.Abs(cfg.Store.DataDir)
 	}
 	if s.Conf != "" {
-		a.conf = absolute(s.Conf)
+		a.conf = fsutil.Abs(s.Conf)
 	}
 	return a
 }
@@ -270,7 +271,7 @@ func (s *source) prepareDataDir(dir string) error {
 			return nil
 		}
 	}
-	if err := createDirFor(v.User, absolute(dir)); err != nil {
+	if err := createDirFor(v.User, fsutil.Abs(dir)); err != nil {
 		return fmt.Errorf("create %s for the service: %w", dir, err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -14,7 +15,7 @@ func flagWith(name, path string) string { return name + " " + termtext.ShellWord
 
 // describeChoice returns a note if the operator may have meant another broker, or "".
 func (f *findings) describeChoice(t target, d doubt) string {
-	local := absolute(f.localDir)
+	local := fsutil.Abs(f.localDir)
 	switch {
 	case d == unitUnresolved:
 		return describeUnresolved(f.asService.unresolvedPart())
@@ -62,7 +63,7 @@ func (f *findings) describeDoubt(d doubt) error {
 func (f *findings) describeNotRunning(conf string) error {
 	return fmt.Errorf("found no broker that is running with %s; the broker in %s uses %s\n"+
 		"run this command in the directory of the broker that you mean, or pass its --data-dir",
-		conf, absolute(f.localDir), termtext.Escape(f.localBroker.conf))
+		conf, fsutil.Abs(f.localDir), termtext.Escape(f.localBroker.conf))
 }
 
 func describeUnresolved(part string) string {
@@ -87,7 +88,7 @@ func (s *source) noteDefaults(stderr io.Writer) {
 	switch {
 	case isKnown || s.hasSettings():
 	case isAnswering(dir):
-		printError(stderr, fmt.Errorf("%s; if the broker in %s was started with --conf, pass it too", note, absolute(dir)))
+		printError(stderr, fmt.Errorf("%s; if the broker in %s was started with --conf, pass it too", note, fsutil.Abs(dir)))
 	case !s.namesDataDir():
 		candidates = findBrokers("")
 	}
@@ -104,9 +105,9 @@ func (s *source) noteDefaults(stderr io.Writer) {
 // cfg is nil for a remote node, and output is "-" if the command has written no file.
 func printLocations(w io.Writer, cfg *config.Config, output string) {
 	if cfg != nil && cfg.Store.Persistence {
-		_, _ = fmt.Fprintf(w, "the data directory is %s\n", absolute(cfg.Store.DataDir))
+		_, _ = fmt.Fprintf(w, "the data directory is %s\n", fsutil.Abs(cfg.Store.DataDir))
 	}
 	if output != "-" {
-		_, _ = fmt.Fprintf(w, "wrote %s\n", absolute(output))
+		_, _ = fmt.Fprintf(w, "wrote %s\n", fsutil.Abs(output))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -16,17 +17,9 @@ func isSameFile(a, b string) bool {
 	return err == nil && os.SameFile(first, second)
 }
 
-// absolute returns path unchanged if the working directory is unknown.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
-}
-
 // isSamePlace is like isSameFile, but the files need not exist yet.
 func isSamePlace(a, b string) bool {
-	a, b = absolute(a), absolute(b)
+	a, b = fsutil.Abs(a), fsutil.Abs(b)
 	return a == b || isSameFile(a, b) || (filepath.Base(a) == filepath.Base(b) && isSameFile(filepath.Dir(a), filepath.Dir(b)))
 }
 

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
@@ -103,7 +104,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	if !cfg.Store.Persistence {
 		return usageError("a broker with persistence=false does not read its data directory; enable persistence first")
 	}
-	dir := absolute(cfg.Store.DataDir)
+	dir := fsutil.Abs(cfg.Store.DataDir)
 	if err := c.prepareDataDir(dir); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/systemd"
 )
@@ -70,7 +71,7 @@ func (v *service) complete(o config.Options) config.Options {
 // mayUse reports whether conf is the service's, or could be once systemd has resolved the unit.
 func (v *service) mayUse(conf string) bool {
 	if i := v.unresolvedInConf(); i >= 0 {
-		return strings.HasPrefix(absolute(conf), v.conf[:i])
+		return strings.HasPrefix(fsutil.Abs(conf), v.conf[:i])
 	}
 	return isSameFile(conf, v.conf)
 }
@@ -85,7 +86,7 @@ func (v *service) unresolvedInConf() int {
 
 // owns reports whether path is in the service's own directory.
 func (v *service) owns(path string) bool {
-	return v.WorkingDirectory != "/" && isBelow(absolute(path), v.WorkingDirectory)
+	return v.WorkingDirectory != "/" && isBelow(fsutil.Abs(path), v.WorkingDirectory)
 }
 
 // isInUse reports whether the service has been started or configured. Some people install the

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
@@ -38,15 +39,15 @@ func unusedStoreWarnings(cfg *config.Config, conf string) []string {
 	}
 
 	near := defaultDataDir
-	if filepath.Base(absolute(conf)) == defaultConfDir {
+	if filepath.Base(fsutil.Abs(conf)) == defaultConfDir {
 		near = "../" + defaultDataDir
 	}
-	dir := absolute(filepath.Join(conf, near))
+	dir := fsutil.Abs(filepath.Join(conf, near))
 	if node.StoreMarker(dir) == "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("dataDir %s has no store, so the broker starts without any sessions, messages or enrolled users: "+
-		"to use the store in %s instead, set dataDir=%s/%s", absolute(cfg.Store.DataDir), dir, config.ConfDirVariable, near)}
+		"to use the store in %s instead, set dataDir=%s/%s", fsutil.Abs(cfg.Store.DataDir), dir, config.ConfDirVariable, near)}
 }
 
 func confFileNames() []string {

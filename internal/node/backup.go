@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -49,7 +50,7 @@ func explainBackupError(err error) error {
 
 // BackUpStopped writes an archive of the data directory of a node that is not running.
 func BackUpStopped(w io.Writer, cfg *config.Config) error {
-	dir := absolutePath(cfg.Store.DataDir)
+	dir := fsutil.Abs(cfg.Store.DataDir)
 	var refusal *admin.Error
 	switch was, _ := readStoreType(dir); {
 	case !cfg.Store.Persistence:

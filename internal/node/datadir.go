@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
@@ -85,7 +86,7 @@ func logNewStore(dir string, log *slog.Logger) {
 		hint = "dataDir is relative to the working directory; if you expected existing sessions, messages or enrolled users, " +
 			"start the broker from the previous directory or pass --data-dir"
 	}
-	log.Info("creating a new, empty store", "dir", absolutePath(dir), "hint", hint)
+	log.Info("creating a new, empty store", "dir", fsutil.Abs(dir), "hint", hint)
 }
 
 // StoreMarker returns the path of a file that a node has created in dir, or "" if dir is not known
@@ -118,7 +119,7 @@ func CheckDataDir(c *config.Config) error {
 	if !c.Store.Persistence {
 		return nil
 	}
-	dir := absolutePath(c.Store.DataDir)
+	dir := fsutil.Abs(c.Store.DataDir)
 	if was, _ := readStoreType(dir); was != "" && was != config.StoreEmbedded && was != c.Store.Type {
 		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; "+
 			"set NAMESRV_ADDR if this node belongs to a cluster, or choose another directory with --data-dir", dir, was, c.Store.Type)
@@ -131,7 +132,7 @@ func (v *validator) checkUnusedData() {
 	if !v.cfg.Store.Persistence {
 		return
 	}
-	dir := absolutePath(v.cfg.Store.DataDir)
+	dir := fsutil.Abs(v.cfg.Store.DataDir)
 	if db := filepath.Join(dir, "mosquitto.db"); exists(db) {
 		v.warn("dataDir", "%s is not loaded automatically: run rocketmqtt import %s to bring in its sessions and messages, "+
 			"and then move the file away", db, db)
@@ -152,12 +153,4 @@ func hasEmbeddedStore(dir string) bool {
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-// absolutePath returns path unchanged if the working directory is unknown.
-func absolutePath(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
 }

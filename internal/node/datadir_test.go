@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -48,12 +49,12 @@ func TestStandaloneThenRocketMQ(t *testing.T) {
 		_, err = openDataDir(standalone, log)
 		testutil.Must(t, errors.Join(err, os.WriteFile(filepath.Join("data", storeTypeFile), make([]byte, 9), 0o600)))
 	}
-	if got := text.String(); strings.Count(got, "creating a new, empty store") != 1 || !strings.Contains(got, absolutePath("data")) {
+	if got := text.String(); strings.Count(got, "creating a new, empty store") != 1 || !strings.Contains(got, fsutil.Abs("data")) {
 		t.Errorf("the log does not name the new store once:\n%s", got)
 	}
 	testutil.Must(t, os.WriteFile(filepath.Join("data", "mosquitto.db"), nil, 0o600))
 	_, _, warnings := dataDirConfigs(t, "data")
-	for _, want := range []string{"holds a standalone store", "rocketmqtt import " + absolutePath("data/mosquitto.db")} {
+	for _, want := range []string{"holds a standalone store", "rocketmqtt import " + fsutil.Abs("data/mosquitto.db")} {
 		if !strings.Contains(warnings, want) {
 			t.Errorf("the warnings lack %q:\n%s", want, warnings)
 		}

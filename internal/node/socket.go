@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -55,7 +56,7 @@ func socketPaths(cfg *config.Config) []string {
 // fallbackSocketName returns the name of the socket outside dataDir. The host name tells apart
 // containers that share a temporary directory, and mount their volumes at the same path.
 func fallbackSocketName(dataDir string) string {
-	dir := absolutePath(dataDir)
+	dir := fsutil.Abs(dataDir)
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = resolved
 	}

@@ -8,6 +8,8 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 )
 
 // newSuffix marks the file that is about to replace a journal.
@@ -169,7 +171,7 @@ func (j *journal) replace(lines iter.Seq[string], keepOld func() error) error {
 		_ = os.Remove(next.path)
 		return err
 	}
-	syncDir(j.path)
+	fsutil.TrySyncDir(filepath.Dir(j.path))
 	j.layout = next.layout
 	_ = witnessOf(j.path).reset() // List.Sweep retries and reports this
 	return nil
@@ -193,15 +195,7 @@ func Remove(path string) error {
 		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		syncDir(path)
+		fsutil.TrySyncDir(filepath.Dir(path))
 	}
 	return nil
-}
-
-// syncDir makes the directory entry of a file durable, on systems that can sync a directory.
-func syncDir(path string) {
-	if dir, err := os.Open(filepath.Dir(path)); err == nil {
-		_ = dir.Sync()
-		_ = dir.Close()
-	}
 }

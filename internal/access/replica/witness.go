@@ -5,6 +5,9 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"path/filepath"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 )
 
 const witnessSuffix = ".witness"
@@ -44,6 +47,6 @@ func (w witness) reset() error {
 	if info, err := os.Stat(string(w)); err == nil && info.Size() == 0 {
 		return nil
 	}
-	defer syncDir(string(w))
+	defer fsutil.TrySyncDir(filepath.Dir(string(w)))
 	return os.WriteFile(string(w), nil, 0o600)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -52,7 +53,7 @@ func (t *translator) translatePersistence() {
 	on := t.global.get("persistence")
 	t.set("persistence", cmp.Or(on.value, "false"), cmp.Or(on.from, fromDefault))
 	location, file := t.global.get("persistence_location"), t.global.get("persistence_file")
-	database := absolute(filepath.Join(location.value, cmp.Or(file.value, defaultFile)))
+	database := fsutil.Abs(filepath.Join(location.value, cmp.Or(file.value, defaultFile)))
 	dir := filepath.Join(filepath.Dir(database), "rocketmqtt-data")
 	// several brokers may share the location
 	if name := filepath.Base(database); name != defaultFile {
@@ -82,7 +83,7 @@ func (t *translator) translateLogDestinations() {
 			case file.value != "":
 				t.warn(e, "only this file is written, and not the one at %s", file.from)
 			}
-			file = entry{value: absolute(rest), from: e.from}
+			file = entry{value: fsutil.Abs(rest), from: e.from}
 			fallthrough
 		case config.LogToStderr, config.LogToStdout, config.LogToSyslog, config.LogToTopic:
 			if !slices.Contains(all, kind) {

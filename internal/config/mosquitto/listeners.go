@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -26,7 +27,7 @@ func (t *translator) beginListener(at *position, e entry) {
 	case port == 0 && args[1] == "":
 		t.fail(e, "port 0 needs the path of a Unix socket")
 	case port == 0:
-		at.listener.add("socket", entry{e.name, absolute(args[1]), e.from})
+		at.listener.add("socket", entry{e.name, fsutil.Abs(args[1]), e.from})
 	default:
 		at.listener.add("port", entry{e.name, strconv.FormatUint(port, 10), e.from})
 		if args[1] != "" {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 )
 
 // plugin is a plugin line with its options. Plugins cannot be loaded, but some of those that ship
@@ -85,7 +87,7 @@ func (t *translator) applyFilePlugin(p *plugin, name string) {
 		t.fail(p.head, "plugin_opt_%s is missing", name)
 		return
 	}
-	e.value = absolute(e.value)
+	e.value = fsutil.Abs(e.value)
 	for _, b := range p.blocks {
 		if first := b.get(name); first.value != "" {
 			t.fail(e, "a listener cannot combine this file with the one at %s; merge the files", first.from)

@@ -12,7 +12,6 @@ package mosquitto
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -120,13 +119,4 @@ func (t *translator) fail(e entry, format string, args ...any) {
 
 func (t *translator) warn(e entry, format string, args ...any) {
 	t.Warnings = append(t.Warnings, e.describe(format, args...))
-}
-
-// absolute resolves a path as mosquitto does: against the working directory, and not against the
-// directory of the file that contains the path.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
 }

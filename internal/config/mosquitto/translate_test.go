@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -184,7 +185,7 @@ func TestFlags(t *testing.T) {
 		t.Errorf("got %v", s)
 	}
 	got, err = translateLines("persistence true|persistence_location /a", Flags{Verbose: true, Quiet: true, PersistenceLocation: "/b"})
-	if s := settingsOf(got); err != nil || s["logDestinations"] != "none" || s["dataDir"] != absolute("/b/rocketmqtt-data") {
+	if s := settingsOf(got); err != nil || s["logDestinations"] != "none" || s["dataDir"] != fsutil.Abs("/b/rocketmqtt-data") {
 		t.Errorf("got %v, %v", s, err)
 	}
 	got, err = translateLines(open, Flags{Ports: []uint16{1}})

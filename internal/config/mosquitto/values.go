@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -44,8 +45,8 @@ func (t *translator) normalize(s syntax, e entry) (value string, ok bool) {
 		return value, true
 	case word:
 		return first, true
-	case path:
-		return absolute(e.value), true
+	case path: // as in mosquitto, relative to the working directory and not to the file
+		return fsutil.Abs(e.value), true
 	}
 	return e.value, true
 }
