@@ -39,22 +39,21 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	l, err := c.loadWith(c.brokerFlags)
 	cfg, report := l.cfg, l.report
+	if err == nil {
+		report.Warnings = append(report.Warnings, doctor.CertificateWarnings(cfg)...)
+	}
 	if c.Topic != "" || c.Client != "" || c.User != "" || c.Listener != "" {
-		if c.Conf == "" {
-			for _, w := range unusedConfWarnings(usualConfDirs()) {
-				printError(stderr, errors.New("warning: "+w))
-			}
-		}
+		printWarnings(stderr, report)
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	if err == nil {
-		report.Warnings = append(report.Warnings, doctor.CertificateWarnings(cfg)...)
 		err = node.CheckDataDir(cfg)
 	}
 	if l.translation != nil {
 		return c.translate(l, err, stdout, stderr)
 	}
 	if c.Save != "" {
+		printWarnings(stderr, report)
 		printError(stderr, cmp.Or(err, errors.New("--save requires --conf with a mosquitto.conf")))
 		return exitUsage
 	}
@@ -80,6 +79,13 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		return exitUsage
 	}
 	return exitOK
+}
+
+// printWarnings is for a command that does not print the whole report.
+func printWarnings(stderr io.Writer, report *config.Report) {
+	for _, w := range report.Warnings {
+		printError(stderr, errors.New("warning: "+w))
+	}
 }
 
 // translate prints the translation of a mosquitto.conf, and saves it if --save is set. err is the

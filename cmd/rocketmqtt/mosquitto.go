@@ -55,9 +55,7 @@ func (s *serveCommand) testConfig(stdout, stderr io.Writer) (code int) {
 		return exitUsage
 	}
 	l, err := s.loadWith(s.brokerFlags)
-	for _, w := range l.report.Warnings {
-		printError(stderr, errors.New("warning: "+w))
-	}
+	printWarnings(stderr, l.report)
 	if err != nil {
 		printError(stderr, err)
 		return exitUsage

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -50,9 +49,7 @@ func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) {
 	l, err := s.loadAndDropRoot()
 	if err != nil {
-		for _, w := range l.report.Warnings {
-			printError(stderr, errors.New("warning: "+w))
-		}
+		printWarnings(stderr, l.report)
 		printError(stderr, err)
 		return exitUsage
 	}
