@@ -67,7 +67,7 @@ func TestIntendedRefusalsNeedNoAttention(t *testing.T) {
 		n.keepTrying("meter", "wrong", 10)
 		n.keepTrying("stolen", "right", 30)
 		n.expectOutput("status", `10 connect attempts by client "meter-id"`, "!banned")
-		n.expectResponse("alice GET /", `(?s)Clients cannot connect.*Refused or behind.*meter-id.*Last hour`, "!stolen-id")
+		n.expectResponse("alice GET /", `(?s)Connections are being refused.*Refused or behind.*meter-id.*Last hour`, "!stolen-id")
 	})
 }
 
@@ -103,9 +103,9 @@ func TestDeviceHasTheActionsOnItInItsHistory(t *testing.T) {
 		c.nodes[2].keepTrying("meter-499", "right", 1)
 
 		for _, page := range []string{"/client?id=meter-499-id", "/client?user=meter-499"} {
-			b.expectResponse("bob GET "+page, ">meter-499</a> and 499 other users", "Ban client", "!Add user")
+			b.expectResponse("bob GET "+page, ">meter-499</a> and <span[^>]*>499 other users", "Ban client", "!Add user")
 		}
-		b.expectResponse("bob GET /activity?user=meter-499", ">meter-499</a> and 499 other users")
+		b.expectResponse("bob GET /activity?user=meter-499", ">meter-499</a> and <span[^>]*>499 other users")
 		b.expectResponse("bob GET /activity?user=bystander", "Set password", "!other users")
 
 		// Only the third node knows this client.
@@ -141,7 +141,8 @@ func TestBrokerWithoutPersistenceSaysWhatItLoses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startOperated(t, "persistence=false")
 		for command, what := range map[string]string{
-			"bans add user stolen --yes": "bans", "bans list": "bans", "users add pump": "users", "users set pump": "users", "users list": "users",
+			"bans add user stolen --yes": "bans", "bans list": "bans",
+			"users add pump": "users", "users set pump": "users", "users list": "users",
 		} {
 			n.expectOutput(command, "keeps its "+what+" only in memory", "<nil>$")
 		}

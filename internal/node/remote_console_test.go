@@ -48,8 +48,8 @@ func TestConsoleCoversTheCluster(t *testing.T) {
 		}
 		a.expectResponse("bob GET /users", ">online<", ">refused<", "!not covered")
 		a.expectResponse("bob GET /users?state=refused", ">meter<", "!>pump<")
-		a.expectResponse("bob GET /client?user=pump", ">pump-7<", "mqtt-1", "Any other topic", "!next connection", "!meter-1")
-		a.expectResponse("bob GET /client?user=meter", "was refused", "!pump-7")
+		a.expectResponse("bob GET /client?user=pump", ">pump-7<", "mqtt-1", "Any other topic", "!next connection", "!>meter")
+		a.expectResponse("bob GET /client?user=meter", "was refused", "!>pump")
 
 		// A node that gives no answer is named.
 		c.lost.Store(regexp.MustCompile(`users\.presence`))

@@ -101,7 +101,8 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 		facts = append(facts, "err", who.Err)
 	}
 	facts = append(facts, "hint", auth.HintOf(who.Err, result.Hint()))
-	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: errors.Is(who.Err, auth.ErrUserDeleted)}
+	isDeleted := errors.Is(who.Err, auth.ErrUserDeleted)
+	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: isDeleted}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {

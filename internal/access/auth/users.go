@@ -82,7 +82,7 @@ func (u *Users) isDeleted(name string) bool { return name != u.except && u.list.
 // other method recognizes the client. The client gets the same answer as for a wrong password.
 var ErrUserDeleted error = &HintError{
 	Err:  errors.New("the user was deleted"),
-	Hint: "an operator has deleted this user; only if that was a mistake, give it a new password with rocketmqtt users set USER",
+	Hint: "an operator has deleted this user; add it again only if that was a mistake (rocketmqtt users add USER)",
 }
 
 // errWrongUserPassword suggests no new password. The usual cause is a device that has missed a

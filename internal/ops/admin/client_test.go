@@ -54,7 +54,8 @@ func TestClient(t *testing.T) {
 		}
 
 		var adminErr *admin.Error
-		if _, err := n.Cluster().Client(t.Context(), "dev-2"); !errors.As(err, &adminErr) || adminErr.Kind != admin.NotFound || adminErr.Hint == "" {
+		_, err = n.Cluster().Client(t.Context(), "dev-2")
+		if !errors.As(err, &adminErr) || adminErr.Kind != admin.NotFound || adminErr.Hint == "" {
 			t.Errorf("unknown client: %v", err)
 		}
 	})

@@ -145,9 +145,9 @@ type clientRow struct {
 	state *session.State // for a client of this node; formatted only if the row is on the page
 }
 
-// localClients returns a page of this node's connections and the stored sessions of all nodes, merged
-// into one ordered list. The cost of a page grows with the number of connections, but not with the
-// number of stored sessions. Only the total does; see countClientsLocked.
+// localClients returns a page of this node's connections and the stored sessions of all nodes,
+// merged into one ordered list. The cost of a page grows with the number of connections, but not
+// with the number of stored sessions. Only the total does; see countClientsLocked.
 func (a *Admin) localClients(q *ClientQuery) (*ClientPage, error) {
 	l, err := a.newClientListing(q)
 	if err != nil {

@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
 // status is what a node announces. It is a format between releases.
@@ -131,7 +131,7 @@ func summarizeProblems(all []Problem) []Problem {
 		for i := range chosen {
 			p := &chosen[i]
 			if len(p.Text) > limit {
-				p.Text = strings.ToValidUTF8(p.Text[:limit], "") + "…"
+				p.Text = textutil.Truncate(p.Text, limit) + "…"
 			}
 			if len(p.Hint) > limit { // half a remedy could mislead
 				p.Hint = ""

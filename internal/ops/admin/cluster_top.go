@@ -17,7 +17,8 @@ var opTop = remote[topQuery, []Busy]{
 	run: func(a *Admin, _ context.Context, q topQuery) ([]Busy, error) { return a.localTop(q.By, q.Limit), nil },
 }
 
-// Top returns up to limit of the clients of the selected nodes that rank highest in the given order.
+// Top returns up to limit of the clients of the selected nodes that rank highest in the given
+// order.
 func (c *Cluster) Top(ctx context.Context, selector, by string, limit int) ([]Busy, *NodeCoverage, error) {
 	answers, coverage, err := opTop.gather(ctx, c, selector, topQuery{by, limit})
 	if err != nil {

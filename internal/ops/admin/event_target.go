@@ -1,10 +1,9 @@
 package admin
 
 import (
+	"hash/maphash"
 	"slices"
 	"strings"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
@@ -18,6 +17,7 @@ type Target struct {
 	// hashes stand for the names beyond Names, so that every device of a large batch has the action
 	// in its history. The events of a node keep a limited number; see events.trimTargetsLocked.
 	hashes []uint64
+	seed   maphash.Seed
 }
 
 const (
@@ -28,7 +28,7 @@ const (
 )
 
 func newTarget(kind string, names ...string) *Target {
-	t := &Target{Kind: kind, Names: []string{}}
+	t := &Target{Kind: kind, Names: []string{}, seed: maphash.MakeSeed()}
 	for _, name := range names {
 		t.add(name)
 	}
@@ -42,7 +42,7 @@ func (t *Target) add(name string) {
 	case len(t.Names) < maxTargetNames:
 		t.Names = append(t.Names, cloneTruncated(name))
 	case len(t.hashes) < hashesPerAction*maxActions:
-		t.hashes = append(t.hashes, xxhash.Sum64String(truncate(name)))
+		t.hashes = append(t.hashes, maphash.String(t.seed, truncate(name)))
 	}
 }
 
@@ -52,7 +52,7 @@ func (t *Target) includes(kind, name string) bool {
 		return false
 	}
 	name = truncate(name)
-	return slices.Contains(t.Names, name) || slices.Contains(t.hashes, xxhash.Sum64String(name))
+	return slices.Contains(t.Names, name) || (len(t.hashes) > 0 && slices.Contains(t.hashes, maphash.String(t.seed, name)))
 }
 
 // ledBy returns a copy of t that lists one of its names first.

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -131,7 +129,7 @@ func TestTargetsAreBounded(t *testing.T) {
 // An invalid name is often a whole line of a file, with a password.
 func TestTargetHidesInvalidNames(t *testing.T) {
 	got := aboutUsers("pump", "valve\tsecret").target
-	if want := (&Target{Kind: health.UserSubject, Names: []string{"pump"}, Count: 2}); !reflect.DeepEqual(got, want) {
+	if !slices.Equal(got.Names, []string{"pump"}) || got.Count != 2 {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -17,7 +17,7 @@ const (
 	maxVariants    = 20 // see events.countRepeat
 	repeatWindow   = 10 * time.Second
 	maxText        = 256  // maximum bytes per stored string, because clients control some of them
-	maxOwnText     = 1024 // for a hint and for the subject of an action, which clients do not control
+	maxOwnText     = 1024 // for a hint or an action's subject, which clients do not control
 )
 
 // events holds the most recent events in memory. Each kind has its own ring, so that a flood of

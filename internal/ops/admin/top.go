@@ -45,8 +45,8 @@ type scan struct {
 
 type counts struct{ received, sent int64 }
 
-// localTop returns up to limit clients of this node that rank highest by the given sort key. It omits
-// clients whose value is 0, and caps limit at MaxPageSize.
+// localTop returns up to limit clients of this node that rank highest by the given sort key. It
+// omits clients whose value is 0, and caps limit at MaxPageSize.
 //
 // Rates cover the time since the previous scan, which is at least a second. If there was no recent
 // scan, they are averages over the whole connection.

@@ -15,8 +15,8 @@ type Loud struct {
 	Bytes    float64 `json:"bytes" doc:"Payload bytes per second over the same time."`
 }
 
-// localTopTopics returns the topics with the most messages or bytes in the last 30 to 60 seconds. It
-// covers what the topic tree covers, except for $SYS.
+// localTopTopics returns the topics with the most messages or bytes in the last 30 to 60 seconds.
+// It covers what the topic tree covers, except for $SYS.
 func (a *Admin) localTopTopics(byBytes bool, limit int) []Loud {
 	busiest := []Loud{}
 	for _, t := range a.opts.Topics.Busiest(byBytes, min(limit, MaxPageSize)) {

@@ -58,8 +58,8 @@ const (
 	actionStopTrace  = "follow no longer"
 )
 
-// startLocalTrace starts tracing the matching messages for the given number of minutes. 0 selects the
-// default duration.
+// startLocalTrace starts tracing the matching messages for the given number of minutes. 0 selects
+// the default duration.
 func (a *Admin) startLocalTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
 	rule, err := a.startTrace(client, filter, minutes)
 	a.audit(ctx, actionStartTrace, about(describeTrace(client, filter)), err)

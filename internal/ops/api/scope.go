@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -104,7 +105,7 @@ func formatCoverage(c admin.NodeCoverage) string {
 		case c.Missing != nil:
 			c.Missing = nil
 		default:
-			c.Note = strings.ToValidUTF8(c.Note[:len(c.Note)*3/4], "") + "..."
+			c.Note = textutil.Truncate(c.Note, len(c.Note)*3/4) + "..."
 		}
 	}
 }

@@ -110,9 +110,10 @@ func subjectOfAction(e *admin.Event) node {
 		return el("span.clamped", attr("title", showText(e.About)), e.About)
 	}
 	first := subjectLink(health.Subject{Kind: t.Kind, Name: t.Names[0]}, t.Names[0])
-	// About may say more, such as the time of a rewind.
-	return group(first, when(t.Count > 1, " and ", termtext.Plural(t.Count-1, "other "+t.Kind)),
-		when(e.About != t.Names[0], el("small.clamped", attr("title", showText(e.About)), e.About)))
+	others := when(t.Count > 1, " and ", el("span", attr("title", showText(e.About)), termtext.Plural(t.Count-1, "other "+t.Kind)))
+	// For clients, About may say more, such as the time of a rewind. For users, it lists the names.
+	saysMore := t.Kind == health.ClientSubject && e.About != t.Names[0]
+	return group(first, others, when(saysMore, el("small", e.About)))
 }
 
 func resultOfAction(e *admin.Event) node {

@@ -63,7 +63,8 @@ func (c *Console) connect(r *http.Request) (page, error) {
 	}
 
 	// Unless the ID is bound, mosquitto_pub gets a random one, which the topic must not depend on.
-	// The suffix keeps an example from taking over the session of a device that is named like its user.
+	// The suffix keeps an example from taking over the session of a device that is named like its
+	// user.
 	s := p.Settings
 	boundID := either(s.hasBoundID(), s.User, "")
 	s.ClientID = cmp.Or(boundID, cmp.Or(s.User, "device")+"-example")

@@ -38,14 +38,15 @@ func (p *connectPage) listeners() node {
 	if len(p.Listeners) == 0 {
 		return el("p.card.empty", "All MQTT ports are off.")
 	}
-	return table("table.list.stacked", headings("Name", "Address", "Login"), each(p.Listeners, func(e *admin.Endpoint) node {
+	// The methods have no column of their own, because the URL needs the width to stay on one line.
+	return table("table.list.stacked", headings("Name", "Address and login"), each(p.Listeners, func(e *admin.Endpoint) node {
 		var methods []string
 		for _, m := range e.Methods {
 			methods = append(methods, cmp.Or(methodTitles[m], m))
 		}
 		return el("tr", el("td.whole", el("b", e.Name)),
-			el("td", el("span.name.url", listenerURL(e, p.hostFor(e))), when(e.OnlyLocal, el("small", "only from the broker's machine"))),
-			el("td", strings.Join(methods, ", "), when(e.NeedsCertificate, el("small", "requires a client certificate"))))
+			el("td", el("span.name", listenerURL(e, p.hostFor(e))), when(e.OnlyLocal, el("small", "only from the broker's machine")),
+				el("div", strings.Join(methods, ", ")), when(e.NeedsCertificate, el("small", "requires a client certificate"))))
 	}))
 }
 

@@ -66,9 +66,9 @@ var problemTitles = map[string]string{
 	health.UsersNotSaved.Name:    "Changes of users are not saved",
 	health.UsersNotAccepted.Name: "No listener accepts the stored users",
 
-	health.ConnectsRefused.Name:      "Clients cannot connect",
-	health.PublishesRefused.Name:     "Clients cannot publish",
-	health.SubscriptionsRefused.Name: "Clients cannot subscribe",
+	health.ConnectsRefused.Name:      "Connections are being refused",
+	health.PublishesRefused.Name:     "Publishes are being refused",
+	health.SubscriptionsRefused.Name: "Subscriptions are being refused",
 	health.Flapping.Name:             "A client cannot stay connected",
 	health.ShortConnections.Name:     "Connections keep breaking",
 	health.SubscriberStalled.Name:    "A subscriber has stopped taking messages",

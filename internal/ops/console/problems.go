@@ -19,8 +19,9 @@ type problem struct {
 	Nodes []*admin.Node // empty on a standalone broker
 	Ban   *admin.Ban    // of the refused client, if it has one
 
-	// Remedy is highlighted, so it must be safe without a second thought: it may not delete anything,
-	// cut off a working device, or undo an operator's decision. All else belongs in Actions.
+	// Remedy is highlighted, so it must be safe without a second thought: it may not delete
+	// anything, cut off a working device, or undo an operator's decision. All else belongs in
+	// Actions.
 	Remedy  []action // for operators
 	Actions []action // for operators
 	Details []action // for every role
@@ -152,8 +153,9 @@ func (p *problem) statement() node {
 }
 
 func (p *problem) render(isOperator bool) node {
+	title := cmp.Or(problemTitles[p.Name], p.Name) // a newer node may know more kinds
 	return el(either(p.Critical, "div.problem.ill", "div.problem"), attr("data-problem", p.Name),
-		el("div", el("p.title", cmp.Or(problemTitles[p.Name], p.Name)), // a newer node may know more kinds
+		el("div", el("p.title", title),
 			el("p.statement", p.statement()), banNote(p.Ban), serverResponse(p.Response, isOperator),
 			el("p.faint", when(len(p.Nodes) > 0, el("span.origin", "On ", p.nodeNames(), ". ")),
 				when(p.Hint != "", remedy("span", fillIn(strings.TrimSuffix(p.Hint, "."), p.Subject.User)), ". "),

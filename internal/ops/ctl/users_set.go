@@ -172,7 +172,8 @@ func (t *userTally) add(r *admin.UserResult) {
 // has too.
 func (t *userTally) printNotes(e *Env) {
 	if len(t.wasDeleted) > 0 {
-		e.note("warning: added again after a deletion: %s; if that was a mistake, run rocketmqtt users delete", admin.SummarizeUsers(t.wasDeleted))
+		e.note("warning: added again after a deletion: %s; if that was a mistake, run rocketmqtt users delete",
+			admin.SummarizeUsers(t.wasDeleted))
 	}
 	if t.note != "" {
 		e.notes([]string{t.note})
