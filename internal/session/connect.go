@@ -106,9 +106,9 @@ func (c *Client) negotiateLimits(p *mqtt.Connect) {
 
 	// A keep alive of 0 means no timeout, so it exceeds every limit.
 	c.keepAlive = p.KeepAlive
-	maxSeconds := limits.KeepAlive / time.Second
-	if maxSeconds > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > maxSeconds) {
-		c.keepAlive = uint16(min(maxSeconds, math.MaxUint16))
+	limit := limits.KeepAlive / time.Second
+	if limit > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > limit) {
+		c.keepAlive = uint16(min(limit, math.MaxUint16))
 	}
 
 	c.out.writer.allowAliases(min(int(p.TopicAliasMaximum), c.policy.TopicAliases))

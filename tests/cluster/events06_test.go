@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -27,7 +28,7 @@ func (op operator) awaitPage(path string, patterns ...string) {
 		testutil.Must(op.t, err)
 		got.status, got.output = resp.StatusCode, string(page)
 		return got.matches(http.StatusOK, patterns...)
-	}, func() string { return got.String() })
+	}, func() string { return fmt.Sprint(got) })
 }
 
 // Each version shows and explains what the other one has recorded.
