@@ -82,6 +82,9 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	if err := x.updateTombstone(r.key, &h); err != nil {
 		return o, err
 	}
+	if o.forked && o.before.tombstone && h.tombstone { // both histories end with a deletion
+		o.forked = false
+	}
 	o.after = &h
 	return o, x.put(r.key, o.before, &h)
 }
