@@ -226,8 +226,11 @@ func (r *relay) retryAside() {
 			r.dropOutgoing(m, consumer.DropExpired, "the store deleted the message while it was set aside")
 		case errors.Is(err, session.ErrNoMemory):
 			a.due = r.now.Add(session.LoadInterval)
-		case err != nil: // the store may recover, so the message stays
+		case err != nil:
+			// The store may recover, so the message stays. It loses its turn, because the others
+			// may be in queues that are still readable.
 			r.repay(m)
+			a.next++
 			a.due = r.now.Add(codeRetryInterval)
 		default:
 			// Only one large message can be loaded at a time, and an earlier one may be put back

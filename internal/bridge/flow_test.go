@@ -197,6 +197,27 @@ func TestSetAside(t *testing.T) {
 	}
 }
 
+// A message that the store cannot read stays aside, and does not block the retries of the others.
+func TestSetAsideUnreadable(t *testing.T) {
+	simulate(t, "the oldest message", func(t *testing.T, s *site) {
+		s.a.decide = refusePrefix("bad", refuse)
+		s.start("topics=+ out 1", "protocolVersion=5")
+		s.publish("t", 1, "bad t")
+		s.publish("u", 1, "bad u")
+		s.publish("v", 1, "good")
+		s.within(3*time.Minute, "two are set aside", func() bool { return s.a.distinct() == 1 && s.status().SetAside == 2 })
+
+		s.failingTopic.Store("t")
+		time.Sleep(time.Minute) // until it is the turn of the unreadable message
+		s.a.do(func() { s.a.decide = nil })
+		s.within(time.Minute, "the readable message arrives", func() bool { return s.a.distinct() == 2 && s.status().SetAside == 1 })
+
+		s.failingTopic.Store("")
+		s.within(time.Minute, "the other message arrives", func() bool { return s.status().Lag == 0 })
+		s.expectReceived(s.a, "good", "bad u", "bad t")
+	})
+}
+
 // A forbidden topic does not cost one connection per message, and an operator can discard it.
 func TestDiscardSetAside(t *testing.T) {
 	simulate(t, "a forbidden topic", func(t *testing.T, s *site) {

@@ -28,17 +28,18 @@ import (
 // site runs the bridge up on the fake clock, with real sessions and a real store. Its addresses a
 // and b lead to imitations.
 type site struct {
-	t           *testing.T
-	a, b        *imitation
-	disk        vfs.FS
-	store       *local.Store
-	commitDelay time.Duration
-	logBytes    int64       // the limit on the size of the log, or 0
-	memory      int64       // session.Limits.ConsumerBytes
-	restored    bool        // the next start is the first after a restore
-	unreadable  atomic.Bool // reading the log fails
-	sessions    *session.Manager
-	bridges     *consumer.Set
+	t            *testing.T
+	a, b         *imitation
+	disk         vfs.FS
+	store        *local.Store
+	commitDelay  time.Duration
+	logBytes     int64        // the limit on the size of the log, or 0
+	memory       int64        // session.Limits.ConsumerBytes
+	restored     bool         // the next start is the first after a restore
+	unreadable   atomic.Bool  // reading the log fails
+	failingTopic atomic.Value // a string; Get fails for the messages of this topic
+	sessions     *session.Manager
+	bridges      *consumer.Set
 
 	mu    sync.Mutex
 	heard []string // the payloads that a local subscriber would get
@@ -46,15 +47,17 @@ type site struct {
 
 type faultyStore struct {
 	*local.Store
-	unreadable *atomic.Bool
+	unreadable   *atomic.Bool
+	failingTopic *atomic.Value
 }
 
 // Get implements store.Log.
 func (f faultyStore) Get(at store.Position) (store.Record, error) {
-	if f.unreadable.Load() {
+	rec, err := f.Store.Get(at)
+	if f.unreadable.Load() || f.failingTopic.Load() == rec.Topic {
 		return store.Record{}, store.ErrUnavailable
 	}
-	return f.Store.Get(at)
+	return rec, err
 }
 
 // Read implements store.Log.
@@ -108,7 +111,7 @@ func (s *site) start(settings ...string) {
 	routes := router.New()
 	routes.Add(&router.Subscription{Filter: "#", Target: s})
 	s.sessions, err = session.New(session.Options{
-		Store: faultyStore{s.store, &s.unreadable}, Router: routes, Log: log, NoAuth: true,
+		Store: faultyStore{s.store, &s.unreadable, &s.failingTopic}, Router: routes, Log: log, NoAuth: true,
 		Capabilities: session.Capabilities{Retain: true, Will: true}, Limits: session.Limits{ConsumerBytes: s.memory},
 	})
 	testutil.Must(s.t, err)
