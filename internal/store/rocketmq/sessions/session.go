@@ -89,7 +89,8 @@ func (k *Keeper) dropForeignPositions(sess *store.Session) {
 // findSentUpTo returns, for each queue of a session, the position below which messages may already
 // have been sent to the client. For an unreachable queue the offset is store.UnknownEnd. It
 // includes queues in which the session has no position, because their topic may have been created
-// after the session subscribed.
+// after the session subscribed. Only a route names such a queue, so it is left out if this node has
+// never seen it in a route.
 func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	ctx, cancel := k.cluster.QueryContext()
 	defer cancel()
@@ -109,9 +110,15 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 			add(q.Key)
 		}
 	}
-	// Include the queues that no route lists at the moment.
+	// Include the queues that no route lists at the moment. Until the session has recorded progress
+	// in a queue, only the start of a subscription names it.
 	for _, p := range sess.Cursor {
 		add(p.Queue)
+	}
+	for i := range sess.Subscriptions {
+		for _, p := range sess.Subscriptions[i].Start {
+			add(p.Queue)
+		}
 	}
 	return ends
 }
