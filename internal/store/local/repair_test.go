@@ -284,6 +284,16 @@ func TestZeroedSegmentIsNotTorn(t *testing.T) {
 	}
 }
 
+// A repair reads some keys twice, but its progress must count them once to reach 100%.
+func TestRepairCountsEachKeyOnce(t *testing.T) {
+	g := newGateway(t, 0, 10, false)
+	g.opts.FS = g.disk
+	total, copied, err := local.MeasureView(g.opts)
+	if err != nil || total != copied || total == 0 {
+		t.Errorf("the repair expects %d bytes and copies %d: %v", total, copied, err)
+	}
+}
+
 // Pebble takes a manifest that ends after any of its entries for complete.
 func TestManifestLosesItsLastEntries(t *testing.T) {
 	g := newGateway(t, 40, 30, false)

@@ -54,7 +54,7 @@ func (v *viewRepair) inspect(list segments) (err error) {
 	if err := v.findGaps(); err != nil {
 		return err
 	}
-	v.retained = 0 // discards what readIntact has counted
+	v.retained, v.bytes = 0, 0 // discards what readIntact has counted
 	err = v.remains.Each(v.readKey)
 
 	// Without a reliable manifest, a table can be lost without leaving a gap. If the remaining
