@@ -344,6 +344,9 @@ func (w *writer) advanceConnectLocked(ch *chain, e *effects) {
 		ch.request, ch.role = nil, roleOutsider
 		w.reconcile(ch, e)
 		w.advance(ch, e)
+	case w.wouldEvictOtherPrincipalLocked(ch):
+		w.failConnect(ch, store.ErrPrincipal, e)
+		w.advance(ch, e)
 	// Another principal must not be able to suppress the will.
 	case h.shutdownWill && h.last != none && h.principal == ch.request.principal:
 		w.cancelShutdownWill(ch, e)

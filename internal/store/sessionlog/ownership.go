@@ -143,6 +143,27 @@ func (w *writer) Abandon(client string) bool {
 	return true
 }
 
+// wouldEvictOtherPrincipalLocked reports whether the chain's connect record would end another
+// principal's connection on another node. The log refuses most such records, but not if a stored
+// session has an expiry interval of 0 (txn.belongsToOtherPrincipal).
+//
+// The check also holds on a node that lags. Its record then has an outdated base and is rejected,
+// and the check runs again before the retry. mu must be held.
+func (w *writer) wouldEvictOtherPrincipalLocked(ch *chain) bool {
+	ownedElsewhere := ch.head.owner != 0 && ch.head.owner != w.local[ch.q].nodeID
+	if !ownedElsewhere || ch.head.principal == ch.request.principal || w.closed {
+		return false
+	}
+
+	// The log decides the other cases, because this node may not have read a disconnect yet.
+	session, err := view.HeadOf(w.view.db, ch.key)
+	if err != nil {
+		w.view.keeper.Fail(err)
+		return true
+	}
+	return session != nil && session.Connected && session.Expiry == 0 && session.Principal != ch.request.principal
+}
+
 // onConnectReadBack is called when this node's connect record has been read back.
 func (w *writer) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 	j := ch.request

@@ -1,6 +1,8 @@
 package sessionlog
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -384,5 +386,50 @@ func TestSessionWithoutExpiryEndsWithItsNode(t *testing.T) {
 	}
 	if !next.done || next.err != nil || next.old != nil {
 		t.Errorf("connect: done %v, error %v, session %+v", next.done, next.err, next.old)
+	}
+}
+
+// A session that ends with its connection is stored if it has a will. Another principal can neither
+// disconnect its client nor make the will due, even through a node that has not read of it yet.
+func TestCleanSessionOfAnotherPrincipal(t *testing.T) {
+	for _, c := range []struct{ lags, announces bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			w := newWorld(t, 2)
+			a, b := w.nodes[0], w.nodes[1]
+			b.paused = c.lags
+			w.connectWithWill(a, willOf(1, 0), 0)
+
+			x := new(connectResult)
+			if c.announces {
+				b.c.Announce("c", "other")
+			} else {
+				x = b.connect("c", store.Change{Principal: "other", Expiry: 9})
+			}
+			b.paused = false
+			for range 3 { // long enough for a forced takeover
+				w.tick()
+			}
+			if refused := errors.Is(x.err, store.ErrPrincipal) || len(b.taken) == 1; !refused || len(a.taken) != 0 {
+				t.Errorf("connect result: %+v; Taken calls on the two nodes: %v and %v", x, a.taken, b.taken)
+			}
+			if c.announces {
+				end := b.change(store.Change{Kind: store.Remove, Client: "c"})
+				w.settle()
+				end.mustSucceed(t)
+			}
+			w.wantPending()
+			if s, err := b.c.Load("c"); err != nil || s == nil || s.Principal != "p" || s.Will == nil {
+				t.Fatalf("session = %+v, %v", s, err)
+			}
+
+			// The client ID is free as soon as the connection has ended.
+			a.change(store.Change{Kind: store.Remove, Client: "c"})
+			w.settle()
+			x = b.connect("c", store.Change{Principal: "other", Expiry: 9})
+			w.settle()
+			if !x.done || x.err != nil {
+				t.Errorf("connect result after the disconnect: %+v", x)
+			}
+		})
 	}
 }

@@ -182,7 +182,8 @@ func (x *txn) applyConnect(r *record, h *head, o *outcome) error {
 
 // belongsToOtherPrincipal reports whether a client ID is closed to the given principal, who could
 // otherwise read or end another user's session. session may be nil. A stored session with an expiry
-// interval of 0 counts as expired even while it is connected, so only package session protects it.
+// interval of 0 counts as expired even while it is connected, so the writer has to protect it
+// (writer.wouldEvictOtherPrincipalLocked).
 func (x *txn) belongsToOtherPrincipal(h *head, session *view.Head, principal string) bool {
 	if session == nil { // a transient connection has only a head
 		return x.isAlive(h.owner) && h.principal != principal
