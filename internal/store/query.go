@@ -32,7 +32,9 @@ func (q *Query) State(create func() any) any {
 	return q.state
 }
 
-// Cancel tells the store that the reader no longer waits for Ready.
+// Cancel tells the store that the reader will not use q again, so the store may stop indexing for
+// it. If a Read has returned ErrPending, the store must still call Ready, because the reader waits
+// for that call before it reads the queue with another Query.
 func (q *Query) Cancel() { q.canceled.Store(true) }
 
 // IsCanceled reports whether Cancel was called.
