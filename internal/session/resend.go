@@ -194,62 +194,122 @@ func (r *resender) takeNext(tookAny bool) (e inflight.Entry, step resendStep) {
 	return e, resendNow
 }
 
+// sendOne resends the packet that takeNext has returned. It reports whether the caller may go on to
+// the next one.
+//
+// It reads the message without link.mu, because the store may block, and then takes the lock once
+// to check and send it. The steps after that take the lock themselves or call other components.
 func (r *resender) sendOne(e *inflight.Entry) bool {
 	if e.Released {
-		r.out.mu.Lock()
-		defer r.out.mu.Unlock()
-		r.out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
+		r.sendPubrel(e.PacketID)
 		return true
 	}
+
 	rec, imported, err := carrier.Get(r.out.env.opts.Store, e.At)
-	r.out.mu.Lock()
-	switch {
-	case r.wasReceivedLocked(e): // [MQTT-4.3.3-6]
-		r.out.mu.Unlock()
-		return true
-	case errors.Is(err, store.ErrExpired):
-		r.out.mu.Unlock()
+	switch r.finishRead(e, &rec, imported, err) {
+	case publishHandled:
+	case publishWaits:
+		return false
+	case publishUnreadable:
+		return r.out.readFailed(e.At, err)
+	case publishDeleted:
 		r.out.report(msgNotSent, &mqtt.Error{Reason: "the message was deleted from the store before the client acknowledged it"})
 		r.out.env.stats.Dropped.DropUnread(r.out.id, e.At, 1, drop.Deleted)
 		r.abandon(e, false)
-		return true
-	case errors.Is(err, store.ErrUnavailable):
-		r.deferLocked(e, err)
-		r.out.mu.Unlock()
-		return true
-	case err != nil:
-		r.out.mu.Unlock()
-		return r.out.readFailed(e.At, err)
-	}
-	rec = *r.out.spellingLocked(&rec, e.Group)
-	read, why := r.out.checkAssignedLocked(&rec, e.Group)
-	if read == readPending || !r.out.holdPayloadLocked(&rec, false) {
-		r.out.awaitRoomLocked()
-		s := r.state.edit()
-		s.queue = slices.Insert(s.queue, 0, *e)
-		r.out.mu.Unlock()
-		return false
-	}
-	// another member can get it, unless a QoS 2 delivery has started [MQTT-4.8.2-4]
-	requeue := read == readDenied && e.QoS == 1 && r.out.subs.find(e.Group) != nil
-	if read == readDenied && !requeue {
-		r.out.drop(&rec, why)
-	}
-	d := r.redeliveryLocked(&rec, e, imported)
-	// a QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7]
-	ok := read == readAllowed && (e.QoS == 2 || !r.out.dropIfExpired(&rec)) && r.out.writer.fits(&rec, &d)
-	if ok {
-		if receipt.IsMarked(&rec) {
-			r.out.expectReceiptLocked(&rec, e.PacketID)
-		}
-		r.out.writeOrHoldLocked(&rec, &d, e.PacketID)
-	}
-	r.out.releasePayloadsLocked()
-	r.out.mu.Unlock()
-	if !ok {
-		r.abandon(e, requeue)
+	case publishDropped:
+		r.abandon(e, false)
+	case publishReturned:
+		r.abandon(e, true)
 	}
 	return true
+}
+
+func (r *resender) sendPubrel(id uint16) {
+	r.out.mu.Lock()
+	defer r.out.mu.Unlock()
+	r.out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+}
+
+// publishResult says what has become of a PUBLISH packet that was to be resent.
+type publishResult byte
+
+const (
+	publishHandled    publishResult = iota // it was sent, is deferred, or is no longer needed
+	publishWaits                           // it is back at the head of the queue
+	publishUnreadable                      // the store has failed
+	publishDeleted                         // the store no longer has the message
+	publishDropped                         // it cannot be sent, and has been counted as dropped
+	publishReturned                        // its group has to give the message to another member
+)
+
+// finishRead acts on the result of reading the message of e. The checks and the write share one
+// critical section, so that no PUBREC can be handled between them.
+func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported bool, err error) publishResult {
+	r.out.mu.Lock()
+	defer r.out.mu.Unlock()
+
+	switch {
+	// The client may have sent PUBREC while e was queued or being read. The PUBLISH must not follow
+	// the PUBREL [MQTT-4.3.3-6], and an error no longer matters.
+	case r.wasReceivedLocked(e):
+		return publishHandled
+	case errors.Is(err, store.ErrExpired):
+		return publishDeleted
+	case errors.Is(err, store.ErrUnavailable):
+		r.deferLocked(e, err)
+		return publishHandled
+	case err != nil:
+		return publishUnreadable
+	}
+	return r.resendPublishLocked(e, rec, imported)
+}
+
+// resendPublishLocked sends or drops the message of e, unless it has to wait for the authorization
+// server or the payload budget.
+func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record, imported bool) publishResult {
+	// The subscriptions and permissions may have changed since the first delivery, or even during
+	// the read, so the current ones decide.
+	*rec = *r.out.spellingLocked(rec, e.Group)
+	read, why := r.out.checkAssignedLocked(rec, e.Group)
+	if read == readPending || !r.out.holdPayloadLocked(rec, false) {
+		r.putBackLocked(e)
+		return publishWaits
+	}
+	defer r.out.releasePayloadsLocked()
+
+	// Another member can get the message, unless a QoS 2 delivery has started [MQTT-4.8.2-4].
+	requeue := read == readDenied && e.QoS == 1 && r.out.subs.find(e.Group) != nil
+	if read == readDenied && !requeue {
+		r.out.drop(rec, why)
+	}
+
+	d := r.redeliveryLocked(rec, e, imported)
+	switch {
+	case requeue:
+		return publishReturned
+	case read != readAllowed:
+		return publishDropped
+	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
+	case e.QoS != 2 && r.out.dropIfExpired(rec):
+		return publishDropped
+	case !r.out.writer.fits(rec, &d): // this connection may have a lower Maximum Packet Size
+		return publishDropped
+	}
+
+	if receipt.IsMarked(rec) {
+		r.out.expectReceiptLocked(rec, e.PacketID)
+	}
+	r.out.writeOrHoldLocked(rec, &d, e.PacketID)
+	return publishHandled
+}
+
+// putBackLocked returns e to the head of the queue, so that no later packet overtakes it
+// [MQTT-4.6.0-1]. The caller must still hold the lock under which it found that e has to wait, or
+// the wait could end before it is noted.
+func (r *resender) putBackLocked(e *inflight.Entry) {
+	r.out.awaitRoomLocked()
+	s := r.state.edit()
+	s.queue = slices.Insert(s.queue, 0, *e)
 }
 
 // wasReceivedLocked reports whether the client has sent PUBREC for e since e was queued. A PUBACK
