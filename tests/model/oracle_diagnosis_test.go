@@ -179,9 +179,14 @@ func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
 			slices.ContainsFunc(attempts, func(c *connection) bool { return c.connack == nil || c.connack.Code == mqtt.Success }) {
 			continue
 		}
-		if !slices.ContainsFunc(d.problems, func(p problem) bool { return p.Name == "ConnectsRefused" }) {
+
+		// A ban or a deletion is no problem, which hasCause checks, but explain must still name it.
+		mayBeDeleted := slices.ContainsFunc(o.userChanges, func(c *userChange) bool { return c.deletes && c.user == dev.name })
+		mayBeIntended := dev.bans.overlaps(minute) || mayBeDeleted
+		if !mayBeIntended && !slices.ContainsFunc(d.problems, func(p problem) bool { return p.Name == "ConnectsRefused" }) {
 			o.report("refused client not reported", "%s at %v, with %v", dev.name, d.from, d.problems)
-		} else if cause := d.causes[dev.name]; !strings.Contains(cause, "refused") &&
+		}
+		if cause := d.causes[dev.name]; !strings.Contains(cause, "refused") &&
 			(!strings.Contains(cause, "was deleted") || !o.mayBeRevoked(attempts[len(attempts)-1])) {
 			o.report("explain disagrees", "it says %q about %s at %v", cause, dev.name, d.from)
 		}

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // hasCause reports whether the history explains a problem at the time of its diagnosis. The causes
@@ -84,7 +86,10 @@ func (p problem) names(subject string) bool { return strings.Contains(p.Text, st
 func (o *oracle) mayHaveRefusedConnect(during span) bool {
 	return slices.ContainsFunc(o.logins, func(l *login) bool { return !l.admitted() && l.opened.overlaps(during) }) ||
 		slices.ContainsFunc(o.devices, func(d *device) bool {
-			return slices.ContainsFunc(d.connections, func(c *connection) bool { return c.session == nil && c.opened.overlaps(during) })
+			return slices.ContainsFunc(d.connections, func(c *connection) bool {
+				isBanned := c.connack != nil && c.connack.Code == mqtt.Banned
+				return c.session == nil && !isBanned && c.opened.overlaps(during)
+			})
 		})
 }
 

@@ -233,7 +233,7 @@ func TestActivityHasNoInternalWords(t *testing.T) {
 		_, err := b.node.Admin().AddUsers(t.Context(), changes)
 		testutil.Must(t, err)
 
-		b.expectWords("/activity", "Start trace", "Stop trace", "Failed: client not found", "filter: secret/# · rule: ", `" and 141 more`,
-			"!follow", "!done", "!=")
+		b.expectWords("/activity", "Start trace", "Stop trace", "Failed: client not found", "filter: secret/# · rule: ",
+			"meter-0 and 199 other users", "!follow", "!done", "!=")
 	})
 }
