@@ -125,15 +125,17 @@ func TestAddingUsersReportsWhatItChanged(t *testing.T) {
 			t.Errorf("the results are %+v", results)
 		}
 		if log := n.Log(); !strings.Contains(log, `action="add user" about=revoked `) ||
-			!strings.Contains(log, "result=done wasDeleted=revoked unchanged=kept") {
+			!strings.Contains(log, "result=done unchanged=kept wasDeleted=revoked") {
 			t.Errorf("the log is:\n%s", log)
 		}
-		n.expectOutput("events --what add", "revoked; done; wasDeleted=revoked unchanged=kept")
+		n.expectOutput("events --what add", "revoked; done; unchanged=kept wasDeleted=revoked")
 		n.expectResponse("bob GET /client?user=revoked", "Had been deleted: revoked")
 
 		n.expectOutput("users delete revoked --yes", "^deleted")
 		n.expectOutput("users add revoked", "warning: added again after a deletion: revoked")
 		n.expectOutput("users add new", "!warning", "!only in memory")
+		n.expectOutput("users add new", "1 already existed")
+		n.expectOutput("events -n 1", " new; done; unchanged=new")
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // Event records something that happened to a client, or an operator's action.
 //
 // Code and About are texts for people, which formatted makes from ReasonCode, Fields and Target.
-// Code must read those instead, and may only display the texts.
+// Decisions must rely on those fields, and never on the texts.
 type Event struct {
 	ID      int64     `json:"id" doc:"Increases by one with each event on its node."`
 	Time    time.Time `json:"time" doc:"When the event occurred."`

@@ -206,7 +206,7 @@ func aboutChanges(changes []users.Change, results []UserResult) auditSubject {
 			wasDeleted = append(wasDeleted, c.Name)
 		}
 	}
-	return aboutUsers(changed...).withUsers("wasDeleted", wasDeleted).withUsers("unchanged", unchanged)
+	return aboutAffectedUsers(changed, unchanged, "unchanged").withUsers("wasDeleted", wasDeleted)
 }
 
 func (r *UserResult) isUnchanged() bool {
@@ -220,10 +220,16 @@ func aboutKnownUsers(names, notFound []string) auditSubject {
 		isUnknown[name] = true
 	}
 	known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return isUnknown[name] })
-	if len(known) == 0 { // the record should still say what was attempted
-		return auditSubject{text: SummarizeUsers(names)}.withUsers("notFound", notFound)
+	return aboutAffectedUsers(known, notFound, "notFound")
+}
+
+// aboutAffectedUsers names the users that an action has affected, and lists the others in a remark.
+// A request for a single user keeps that name as its text, but stays out of the user's history.
+func aboutAffectedUsers(affected, others []string, remark string) auditSubject {
+	if len(affected) == 0 && len(others) == 1 {
+		return about(SummarizeUsers(others)).withUsers(remark, others)
 	}
-	return aboutUsers(known...).withUsers("notFound", notFound)
+	return aboutUsers(affected...).withUsers(remark, others)
 }
 
 func (a *Admin) setUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
