@@ -112,14 +112,13 @@ func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 }
 
 func aboutBan(kind, value string) auditSubject {
-	subject := about(value)
 	switch ban.Kind(kind) {
 	case ban.Client:
-		subject.target = newTarget(health.ClientSubject, value)
-	case ban.User:
-		subject.target = newTarget(health.UserSubject, value)
+		return aboutClient(value)
+	case ban.User: // unlike aboutUsers, this logs any name as it is
+		return auditSubject{text: value, target: newTarget(health.UserSubject, value)}
 	}
-	return subject
+	return about(value)
 }
 
 func (a *Admin) addBan(ctx context.Context, b NewBan) (Ban, error) {

@@ -7,15 +7,14 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // Event records something that happened to a client, or an operator's action.
 //
-// Code and About are texts for people, which formatted makes from ReasonCode, Fields and Target.
-// Decisions must rely on those fields, and never on the texts.
+// Code and About are texts for people. Decisions must rely on ReasonCode, Fields and Target
+// instead. A client's event gets its texts when it is read, and an action when it is logged.
 type Event struct {
 	ID      int64     `json:"id" doc:"Increases by one with each event on its node."`
 	Time    time.Time `json:"time" doc:"When the event occurred."`
@@ -74,13 +73,12 @@ func eventOf(r *session.Report, d *details) Event {
 	e := Event{
 		What: r.What, Client: cloneTruncated(r.Client), User: cloneTruncated(r.Principal), peer: r.Peer.Addr,
 		Reason: cloneTruncated(r.Error.Reason), ReasonCode: r.Error.Code, hasCode: r.Error.Code != mqtt.Success,
-		details: d.clone(),
+		Hint: d.hint, details: d.clone(),
 	}
 	for i := 0; i+1 < len(r.Error.LogFields); i += 2 {
 		name, _ := r.Error.LogFields[i].(string)
 		switch value := r.Error.LogFields[i+1]; name {
-		case "hint":
-			e.Hint = textutil.Truncate(fmt.Sprint(value), maxOwnText)
+		case "hint": // detailsOf has read it
 		case "user":
 			e.User = cloneTruncated(fmt.Sprint(value))
 		default:

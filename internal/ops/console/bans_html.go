@@ -41,7 +41,7 @@ func banNote(b *admin.Ban) node {
 	if b == nil {
 		return nil
 	}
-	return el("p.ban-note", "Banned ", recently(b.Since), " ", either(b.IsAutomatic(), "by the broker", byOperator(b.By)),
+	return el("p", "Banned ", recently(b.Since), " ", either(b.IsAutomatic(), "by the broker", byOperator(b.By)),
 		either(b.Reason != "", group(", with the note ", el("q", b.Reason)), group(", without a note")), ".")
 }
 
