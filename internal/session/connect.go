@@ -99,7 +99,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	return c.checkBeforeAuthentication(p)
 }
 
-// negotiateLimits adopts the client's limits as far as those of the server allow. For MQTT 3, it
+// negotiateLimits adopts the client's limits up to the server's own limits. For MQTT 3, it
 // also sets p.SessionExpiry, so that later steps can treat all versions alike.
 func (c *Client) negotiateLimits(p *mqtt.Connect) {
 	limits := &c.m.opts.Limits

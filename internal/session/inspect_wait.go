@@ -53,7 +53,7 @@ func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
 		return s.Wait, false
 	}
 
-	// A consumer may have a message in its own memory that is older than all those of its session.
+	// A consumer may have a message in its own memory that is older than its session's messages.
 	// That message has no position, so its arrival time serves as the measure of progress.
 	entry := c.out.findOldestLocked(&s)
 	consumerHasOldest := holdup != nil && s.Unlogged(holdup.Since, holdup.Since.UnixMilli())
@@ -179,7 +179,7 @@ func (m *member) Inspect(group string, search *waiting.Search) (s share.MemberSt
 		}
 	}
 
-	// The group reads the log with its own cursors, so those of the session do not matter. Without
+	// The group reads the log with its own cursors, so the session's cursors do not matter. Without
 	// an entry, the cause is what a new message would wait for.
 	s.Cause, s.Err = m.owner.findCauseLocked(nil, oldest)
 	return s

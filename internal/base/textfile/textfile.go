@@ -62,7 +62,7 @@ func permissionHint(path string) string {
 }
 
 // closedDirectory returns the first directory on the way to path that this process may not enter,
-// or "" if there is none. It follows symbolic links, such as those of certbot.
+// or "" if there is none. It follows symbolic links, which certbot uses.
 func closedDirectory(path string) string {
 	const maxSteps = 255 // the parent of "." is ".", so the walk could otherwise be endless
 	for range maxSteps {

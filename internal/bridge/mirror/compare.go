@@ -70,7 +70,7 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 }
 
 // compareWithSnapshot is the step of Compare for a topic that a scan has found. It never clears a
-// missing value, because the snapshot may have been cut off. Only a probe can show a deletion.
+// missing value, because the snapshot may be truncated. Only a probe can show a deletion.
 func (m *Mirror) compareWithSnapshot(t Topic, r record, here Local, canProbe bool) Action {
 	missing := m.isMissing(t, r, here)
 	isComplete := m.seen < minTruncated && m.overflows == 0

@@ -20,7 +20,7 @@ type problem struct {
 	Ban   *admin.Ban    // of the refused client, if it has one
 
 	// Remedy is highlighted, so it must be safe without a second thought: it may not delete
-	// anything, cut off a working device, or undo an operator's decision. All else belongs in
+	// anything, disconnect a working device, or undo an operator's decision. All else belongs in
 	// Actions.
 	Remedy  []action // for operators
 	Actions []action // for operators

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 )
 
-// A command refuses a value in its own terms, and its limits are within those of the API.
+// A command refuses a value in its own terms, and stays within the API's limits.
 func TestLimitsOfFlags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, admintest.Options{})
