@@ -140,15 +140,19 @@ func selectKinds(list string) ([]peer.Kind, error) {
 		names := strings.Split(list, ",")
 		kinds = slices.DeleteFunc(kinds, func(k peer.Kind) bool { return !slices.Contains(names, k.Name) })
 	}
-	for program, install := range map[string]string{"mosquitto": "apt-get install mosquitto", "rumqttd": "cargo install rumqttd"} {
-		if !slices.ContainsFunc(kinds, func(k peer.Kind) bool { return k.Program == program }) {
-			continue
-		}
-		if _, err := exec.LookPath(program); err != nil {
-			fmt.Fprintf(os.Stderr, "skipping %s because it is not on the PATH; to install it, run: %s\n", program, install)
-			kinds = slices.DeleteFunc(kinds, func(k peer.Kind) bool { return k.Program == program })
-		}
+	install := map[string]string{
+		"mosquitto": "apt-get install mosquitto", "rumqttd": "cargo install rumqttd", "strace": "apt-get install strace",
 	}
+	kinds = slices.DeleteFunc(kinds, func(k peer.Kind) bool {
+		if k.Needs == "" {
+			return false
+		}
+		_, err := exec.LookPath(k.Needs)
+		if err != nil {
+			fmt.Fprintf(os.Stderr, "skipping %s because %s is not on the PATH; to install it, run: %s\n", k.Name, k.Needs, install[k.Needs])
+		}
+		return err != nil
+	})
 	isFlashMQ := func(k peer.Kind) bool { return k.Program == "flashmq" }
 	if slices.ContainsFunc(kinds, isFlashMQ) && os.Getenv(peer.FlashMQEnv) == "" {
 		fmt.Fprintf(os.Stderr, "skipping FlashMQ; set %s to the path of its binary\n", peer.FlashMQEnv)

@@ -68,7 +68,7 @@ How to read the tables:
   twice the other broker's rate, or half of its latency or cost.
 - rocketmqtt is *ahead* or *behind* only if the ranges do not overlap. Otherwise, or with a single
   round, there is *no lead*. In the overview, *ahead* holds against every other broker that has a
-  result, and *behind* against at least one. The overview ignores the floor and rocketmqtt async.
+  result, and *behind* against at least one. The overview ignores the floor and the variants of rocketmqtt.
 - *p50*, *p90* and *p99* are percentiles. Latencies are measured from the scheduled send time, so a
   broker that falls behind is charged for every message that it delays (no coordinated omission).
   For a CONNECT, they run from the first TCP packet to CONNACK.

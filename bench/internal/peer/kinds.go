@@ -20,6 +20,9 @@ type Kind struct {
 	// Only lists the scenarios in which the kind is measured. Nil means all of them.
 	Only []string
 
+	// Needs names a program that must be on the PATH, if the benchmark cannot build it.
+	Needs string
+
 	// NoGroups is true if the broker does not support shared subscriptions.
 	NoGroups bool
 
@@ -81,7 +84,12 @@ func Kinds() []Kind {
 			Durability: "written before PUBACK but not synced; survives a process crash but not a power loss (flushDiskType=ASYNC_FLUSH)",
 		},
 		{
-			Name: "mosquitto", Program: "mosquitto", args: mosquitto,
+			Name: Ours + " 5 ms", Program: "rocketmqtt", Needs: "strace", Only: slowDiskScenarios,
+			args:       withSlowSyncs(rocketmqtt("SYNC_FLUSH")),
+			Durability: "like rocketmqtt, but [each sync takes 5 ms longer](README.md#method), as on an ordinary SSD or a cloud disk",
+		},
+		{
+			Name: "mosquitto", Program: "mosquitto", Needs: "mosquitto", args: mosquitto,
 			Durability: "none: in memory (with persistence enabled, it saves a snapshot every 30 minutes, not before PUBACK)",
 		},
 		{
@@ -89,7 +97,7 @@ func Kinds() []Kind {
 			Durability: "none: in memory",
 		},
 		{
-			Name: "rumqttd", Program: "rumqttd", args: rumqttd,
+			Name: "rumqttd", Program: "rumqttd", Needs: "rumqttd", args: rumqttd,
 			Durability: "none: in memory",
 		},
 		{
@@ -142,6 +150,19 @@ func retainedLimit(limit int) string { return "maxRetainedTopicNum=" + strconv.I
 
 func rocketmqtt(flush string) func(site) ([]string, error) {
 	return withSettings("flushDiskType=" + flush)
+}
+
+// withSlowSyncs runs a broker under strace, which holds a thread for 5 ms after each of its syncs.
+// With --seccomp-bpf, no other system call stops. With -D, the broker remains the process that we
+// start, so its CPU time and memory are measured as usual.
+func withSlowSyncs(broker func(site) ([]string, error)) func(site) ([]string, error) {
+	return func(s site) ([]string, error) {
+		args, err := broker(s)
+		return append([]string{
+			"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "signal=none",
+			"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_exit=5000",
+		}, args...), err
+	}
 }
 
 // withSettings returns a function that builds rocketmqtt's command line with the given settings.
@@ -207,6 +228,7 @@ var (
 		"devices", "devices-group", "backend-4k", "backend-128", "qos1-1to1", "qos2-1to1", "store-retained",
 		"puback", "rate-qos1", "connect",
 	}
+	slowDiskScenarios = []string{"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "puback"}
 	natsSyncScenarios = []string{"backend-128", "puback"}
 	floorScenarios    = []string{"light-200", "backend-4k", "backend-128", "puback", "rate-qos1"}
 )
