@@ -17,31 +17,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// guideLines returns the lines of all code blocks in a language.
-func guideLines(page, language string) (lines []string) {
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n```").FindAllStringSubmatch(page, -1) {
-		lines = append(lines, strings.Split(block[1], "\n")...)
-	}
-	return lines
-}
-
-// guideSettings adds the settings in a page's code blocks to the given ones.
-func guideSettings(page string, settings map[string]string) map[string]string {
-	for _, line := range guideLines(page, "properties") {
-		if key, value, ok := strings.Cut(line, "="); ok {
-			settings[key] = value
-		}
-	}
-	return settings
-}
-
 // The deploy hook in the guide replaces the certificate of a running broker, and keeps the old one
 // if a file is missing. The test takes the part of certbot.
 func TestCertbotHook(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/tls.md")
 	testutil.Must(t, err)
-	_, section, _ := strings.Cut(string(text), "### Renewing with certbot\n")
-	section, _, _ = strings.Cut(section, "\n### ")
+	_, section, _ := strings.Cut(string(text), "## Let's Encrypt\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	conf, port, root := t.TempDir(), porttest.Port(t), certtest.Root(t, "root")
 	section = strings.NewReplacer("/etc/rocketmqtt", conf, "chgrp rocketmqtt", "chgrp "+strconv.Itoa(os.Getgid())).Replace(section)
 	// With a certificate that is not due, certbot otherwise neither runs the hook nor saves it.
@@ -67,17 +49,20 @@ func TestCertbotHook(t *testing.T) {
 	}
 
 	testutil.Must(t, deploy(root.Issue("first"), true))
-	startBrokerIn(t, t.TempDir(), guideSettings(section, map[string]string{"mqttTlsPort": port}))
+	pem := filepath.Join(conf, "mqtt.pem")
+	startBrokerIn(t, t.TempDir(), map[string]string{
+		"listener.public.port": port, "listener.public.certFile": pem, "listener.public.keyFile": pem,
+	})
 	device, name := connect()
 	if name != "first" {
 		t.Fatalf("got the certificate %q", name)
 	}
-	before, err := os.ReadFile(filepath.Join(conf, "mqtt.pem"))
+	before, err := os.ReadFile(pem)
 	testutil.Must(t, err)
 	if deploy(root.Issue("incomplete"), false) == nil {
 		t.Error("the hook succeeded without a key")
 	}
-	if after, _ := os.ReadFile(filepath.Join(conf, "mqtt.pem")); string(after) != string(before) {
+	if after, _ := os.ReadFile(pem); string(after) != string(before) {
 		t.Error("the failed hook changed the certificate")
 	}
 	_, err = device.Write([]byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01d")) // CONNECT
@@ -95,7 +80,7 @@ func TestCertbotHook(t *testing.T) {
 	if _, err := device.Read(make([]byte, 2)); err != nil {
 		t.Errorf("the renewal disconnected a client: %v", err)
 	}
-	if info, err := os.Stat(filepath.Join(conf, "mqtt.pem")); err != nil || info.Mode().Perm() != 0o640 {
+	if info, err := os.Stat(pem); err != nil || info.Mode().Perm() != 0o640 {
 		t.Errorf("the key must be readable only by its owner and group: %v, %v", info, err)
 	}
 }

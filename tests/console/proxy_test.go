@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -31,17 +32,24 @@ http {
 }
 `
 
-// documentedLocation returns the configuration of nginx from the manual.
-func (br *browser) documentedLocation() string {
-	br.t.Helper()
+// startBehindNginx starts a console with HTTPS, as init sets it up, and puts nginx in front of it
+// with the configuration from the manual.
+func startBehindNginx(t *testing.T) *browser {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/operate/console.md")
-	testutil.Must(br.t, err)
+	testutil.Must(t, err)
 	_, rest, found := strings.Cut(string(page), "```nginx\n")
 	if !found {
-		br.t.Fatal("the manual has no configuration for nginx")
+		t.Fatal("the manual has no configuration for nginx")
 	}
 	location, _, _ := strings.Cut(rest, "```")
-	return strings.ReplaceAll(location, "127.0.0.1:9091", br.console)
+
+	root, settings := certtest.Root(t, "root"), securedSettings()
+	caFile, _ := root.Files()
+	settings["consoleCertFile"], settings["consoleKeyFile"] = root.Issue("localhost").Files()
+	br := startBrowser(t, settings)
+	br.useNginx(strings.NewReplacer("127.0.0.1:9091", br.console, "/etc/rocketmqtt/ca.crt", caFile).Replace(location))
+	return br
 }
 
 // useNginx starts nginx with a location for /mqtt/, and points the browser at it.
@@ -78,11 +86,15 @@ func (br *browser) useNginx(location string) {
 	br.url = "http://" + proxyHost + ":" + port + "/mqtt"
 }
 
+func securedSettings() map[string]string {
+	return map[string]string{
+		"login": "users", "consolePassword": "secret", "consoleAddress": "127.0.0.1", "forwardedForTrustedIPs": "127.0.0.1",
+	}
+}
+
 func startSecuredBrowser(t *testing.T) *browser {
 	t.Helper()
-	return startBrowser(t, map[string]string{
-		"login": "users", "consolePassword": "secret", "consoleAddress": "127.0.0.1", "forwardedForTrustedIPs": "127.0.0.1",
-	})
+	return startBrowser(t, securedSettings())
 }
 
 func (br *browser) logIn() {

@@ -56,12 +56,9 @@ func (br *browser) importUsers(content string) {
 // An operator gets from each problem to its device and its remedy in three clicks, both directly
 // and through nginx, with the configuration from the manual.
 func TestRemedies(t *testing.T) {
-	for _, route := range []string{"direct", "nginx"} {
+	for route, start := range map[string]func(*testing.T) *browser{"direct": startSecuredBrowser, "nginx": startBehindNginx} {
 		t.Run(route, func(t *testing.T) {
-			br := startSecuredBrowser(t)
-			if route == "nginx" {
-				br.useNginx(br.documentedLocation())
-			}
+			br := start(t)
 			br.logIn()
 			br.waitForText("No device is connected")
 			br.importUsers("username,password\nmeter,right\ncamera,right\nhistorian,right\n")

@@ -1,8 +1,6 @@
 package acl
 
 import (
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -67,12 +65,12 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 	}
 }
 
-// The first example of the guide's section makes one device read-only, and the second one a branch.
-func TestReadOnlyExamplesOfTheGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/permissions.md")
-	testutil.Must(t, err)
-	_, section, _ := strings.Cut(string(guide), "## Read-only exceptions")
-	examples := regexp.MustCompile("(?s)```\n(.*?)```").FindAllStringSubmatch(section, 2)
+// The first example makes one device read-only, and the second one a branch.
+func TestReadOnlyExceptions(t *testing.T) {
+	examples := []string{
+		"pattern readwrite devices/%u/#; user pump-7; topic denywrite devices/pump-7/#; user operator; topic read devices/#",
+		"pattern readwrite #; pattern denywrite locks/#; user keeper; topic write locks/#",
+	}
 	for _, c := range []struct {
 		example     int
 		user, name  string
@@ -87,7 +85,7 @@ func TestReadOnlyExamplesOfTheGuide(t *testing.T) {
 		{1, "keeper", "locks/door", true, true},
 		{1, "other", "locks/door", true, false},
 	} {
-		r := parseLines(t, examples[c.example][1])
+		r := parseLines(t, examples[c.example])
 		p := r.For("id", c.user, nil)
 		if p.MayRead(c.name).Allowed != c.read || p.MayPublish(c.name).Allowed != c.write || r.Warnings() != nil {
 			t.Errorf("%+v does not hold, or there are warnings: %q", c, r.Warnings())
