@@ -33,7 +33,7 @@ func TestSameAsMosquitto(t *testing.T) {
 	}
 }
 
-// TestSeedsThatDiffered runs the scripts that have failed before and are not among the first ten.
+// TestSeedsThatDiffered runs the scripts of seeds beyond the first ten that reach rare cases.
 func TestSeedsThatDiffered(t *testing.T) {
 	p := newPair(t)
 	p.same(t, generate(321))  // the order of PUBREL after resuming with an expiry of 0

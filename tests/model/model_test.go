@@ -133,7 +133,8 @@ func shortScripts() (paths []string) {
 	return paths
 }
 
-// Each script in testdata has found a bug. Unlike a seed, it outlives changes to the generator.
+// Each script in testdata guards against one failure, which its comment names. Unlike a seed, a
+// script outlives changes to the generator.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob(*scripts)
 	testutil.Must(t, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// This file contains minimal reproductions of bugs that the simulation has found.
+// This file runs short, fixed scenarios on the simulation, for cases that seeds rarely reach.
 
 // Close fails a handoff that is still pending.
 func TestCloseDuringHandoff(t *testing.T) {

@@ -358,7 +358,7 @@ var (
 	simSeeds    = flag.Int("sim.seeds", 0, "run TestSimulation with additional seeds until this many have run")
 )
 
-// regressionSeeds returns the seeds that have found a bug.
+// regressionSeeds returns fixed seeds that reach rare cases.
 func regressionSeeds() []uint64 {
 	return []uint64{
 		20, 32, 100014, 100066, 200010, 200174, 900494, 1100130, 1100345, 1100356, 1200109, 1200386, 1300827,

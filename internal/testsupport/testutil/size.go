@@ -18,7 +18,7 @@ const (
 )
 
 // NewSeeds is the value of SeedEnv in "make search". No other suite draws seeds, so that a change
-// does not fail because of an old bug that nobody had met.
+// does not fail because of an unrelated bug that only a new seed reaches.
 const NewSeeds = "new"
 
 // Size returns the size of a workload. It picks the second size under "make test-long" and the

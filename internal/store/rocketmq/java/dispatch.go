@@ -56,7 +56,7 @@ func (p *Proxies) mayWrite(name string) bool {
 // ChooseQueue returns the queue for an MQTT topic. It is the same as cluster.ChooseQueue, except
 // that while LMQs are being written, only the first queue of each topic is used on RocketMQ 5.0 and
 // 5.1 brokers. These versions lose LMQ entries when several queues of a topic are written in
-// parallel (RocketMQ issue 7511). All nodes make the same choice.
+// parallel. All nodes make the same choice.
 func (p *Proxies) ChooseQueue(topic string, qs []*cluster.Queue) *cluster.Queue {
 	q := cluster.ChooseQueue(topic, qs)
 	if q == nil || p.wildcards.Load() == nil || p.stateOf(q.Broker).keepsEntries.Load() {
