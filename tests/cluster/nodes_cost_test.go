@@ -20,7 +20,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// This file measures the figures under "Operating a cluster" in docs/performance/rocketmq.md.
+// This file measures the costs under "Operating a cluster" in docs/performance/rocketmq.md.
 
 // Announcements add at most a quarter to what an idle node reads. Without clients and the meta
 // module, it reads little else.

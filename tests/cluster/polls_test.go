@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// This file measures the figures under "Missed long polls" in docs/performance/rocketmq.md.
+// This file measures the costs under "Missed long polls" in docs/performance/rocketmq.md.
 
 // connectPair returns a function that sends a message from one client to another, and returns the
 // time from its acknowledgment to its delivery.
