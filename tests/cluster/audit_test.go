@@ -115,6 +115,10 @@ func (s *site) awaitDiagnosis(b *rocketmqtest.Broker, named bool) {
 		if !named && strings.Contains(line, "its topics moved to another broker") {
 			return true
 		}
+		// A dead node's last report stays visible, but says nothing about the present.
+		if strings.HasPrefix(line, "Past problem") {
+			return false
+		}
 		// Both commands also name healthy brokers when they describe durability.
 		return strings.Contains(line, b.Name) && !strings.HasPrefix(line, "ok") && !strings.Contains(line, "flushDiskType")
 	}
