@@ -47,7 +47,7 @@ jobs:
     name: make test-long AREA=${{ matrix.area }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 300 # tests/run limits each package of an area to an hour
+    timeout-minutes: 300 # tests/run limits each package of an area to three hours
     strategy:
       fail-fast: false
       matrix:
