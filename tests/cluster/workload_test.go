@@ -203,8 +203,8 @@ func (c *workload) state() string {
 	var lines []string
 	for _, w := range c.writers {
 		begun, acked, refused := w.count()
-		lines = append(lines, fmt.Sprintf("%s at node %d: %d sent, %d acknowledged, %d refused, connected %d times",
-			w.id, c.nodeOf(w.session), begun, acked, refused, w.connectedTimes()))
+		lines = append(lines, fmt.Sprintf("%s at node %d: %d sent, %d acknowledged, %d refused, connected %d times%s",
+			w.id, c.nodeOf(w.session), begun, acked, refused, w.connectedTimes(), w.describeWait()))
 	}
 	for _, r := range c.readers {
 		lines = append(lines, fmt.Sprintf("%s at node %d: %d received, connected %d times",

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ type writer struct {
 
 	inFlight []*outgoing // in the order sent
 	lastID   uint16
+	lastAck  time.Time // when the server last acknowledged anything
 }
 
 // outgoing is a message in flight to the server.
@@ -112,6 +114,7 @@ func (w *writer) packet(l *link, p any) {
 		return
 	}
 	s := w.inFlight[i]
+	w.lastAck = time.Now()
 	refused := a.Code >= mqtt.UnspecifiedError
 	switch {
 	case a.Type == mqtt.PUBREC && w.qos == 2 && !refused:
@@ -147,6 +150,16 @@ func (w *writer) full() bool {
 	w.session.mu.Lock()
 	defer w.session.mu.Unlock()
 	return len(w.inFlight) == maxInFlight
+}
+
+// describeWait helps to distinguish a writer that is stuck from one that is slow.
+func (w *writer) describeWait() string {
+	w.session.mu.Lock()
+	defer w.session.mu.Unlock()
+	if len(w.inFlight) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", %d in flight, last acknowledgment at %s", len(w.inFlight), w.lastAck.Format("15:04:05.000"))
 }
 
 // idle reports whether no messages are in flight.
