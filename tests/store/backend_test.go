@@ -28,8 +28,12 @@ import (
 // queues is the number of queues in each topic that the store creates.
 const queues = 8
 
-// fenceAfter is short, because the suite waits for dozens of fences.
-const fenceAfter = 300 * time.Millisecond
+// The timeouts are short, because the suite waits for dozens of fences. However, a node fences
+// nobody while its own heartbeats take two thirds of the timeout, and a proxy slows them down.
+const (
+	fenceAfterDirect  = 300 * time.Millisecond
+	fenceAfterProxied = 1500 * time.Millisecond
+)
 
 func TestMain(m *testing.M) {
 	status := rocketmqtest.Main(m)
@@ -89,7 +93,7 @@ func (n *node) Load(client string) (*store.Session, error) {
 
 // fenceOthers runs another node until it has declared all others dead. Only that node needs a short
 // timeout, which would make the store under test take a busy machine for a pause.
-func fenceOthers(t *testing.T, network remoting.Options, o rocketmq.Options) {
+func fenceOthers(t *testing.T, network remoting.Options, o rocketmq.Options, fenceAfter time.Duration) {
 	t.Helper()
 	o.Dir, o.Clock, o.Retained, o.MaxIndexBytes = t.TempDir(), time.Now, nil, -1
 	o.Timers = sessionlog.Timers{HeartbeatInterval: fenceAfter / 3, FenceAfter: fenceAfter}
@@ -115,6 +119,11 @@ func newBackend(t *testing.T, clock *storetest.Clock, o remoting.Options, prefix
 		Prefix: registry.Prefix(prefix), Timers: sessionlog.Timers{FenceAfter: 5 * time.Minute},
 		Retained: &retain.Limits{}, DefaultTopic: "MQTT_DEFAULT", TopicQueues: queues,
 	}
+	fenceAfter := fenceAfterDirect
+	if strings.HasSuffix(addr, "@proxy") {
+		fenceAfter = fenceAfterProxied
+	}
+
 	var running *node
 	return storetest.Backend{
 		Open: func() (storetest.Store, error) {
@@ -123,7 +132,7 @@ func newBackend(t *testing.T, clock *storetest.Clock, o remoting.Options, prefix
 		},
 		Crash: func() {
 			testutil.Must(t, running.crash())
-			fenceOthers(t, o, options)
+			fenceOthers(t, o, options, fenceAfter)
 		},
 		Spread:       func(t *testing.T, topic string, payloads []string) { spread(t, running.client, addr, topic, payloads) },
 		Prefix:       "conformance" + strings.TrimPrefix(prefix, "MQTT_SYS"),
