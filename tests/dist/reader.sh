@@ -22,7 +22,7 @@ configure() {
 	while IFS='=' read -r key value; do
 		[ -n "$value" ] || continue
 		if [ "$key" = login ]; then
-			# The reader keeps the methods of other guides. Those of init are for the guide to keep.
+			# The reader keeps other guides' methods. Each guide must list file and users itself.
 			for method in $(sed -n 's/^login=//p' $conf | tr , ' '); do
 				[[ ,$value,file,users, == *",$method,"* ]] || value+=,$method
 			done
