@@ -121,7 +121,7 @@ pgo: ## renews packaging/cpu.pgo, the profile that guides the compiler in the re
 	set -eu; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	go build -trimpath -tags profile -o "$$dir" ./cmd/rocketmqtt; \
 	PROFILE_DIR=$$dir go -C bench run . -binary "$$dir/rocketmqtt" -brokers rocketmqtt \
-		-run 4to4,fanin-qos1,fanout,filters,retained,devices,backend -rounds 1 -measure 5500ms >/dev/null; \
+		-run 4to4,fanin-qos1,fanout,filters,retained,devices,backend,puback,subscribe -rounds 1 -measure 5500ms >/dev/null; \
 	go tool pprof -proto -output packaging/cpu.pgo "$$dir"/*.cpu
 
 dist: ## builds archives, deb, rpm, image and chart in dist/; PLATFORMS=linux/amd64 builds fewer
