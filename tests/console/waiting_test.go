@@ -49,7 +49,7 @@ func TestWaitingWork(t *testing.T) {
 	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("problems")
 	br.waitUntil(`(document.querySelector('.problem a[href^="/docs/guides/webhooks.md"]').click(), true)`)
-	br.waitForText("Put the keys into connect.conf")
+	br.waitForText("A webhook posts MQTT messages to an HTTP server")
 	br.checkLayouts("manual")
 	br.checkNoViolations()
 }
