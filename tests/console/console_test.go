@@ -82,7 +82,7 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 	}
 	broker := startBroker(t, all)
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
-		chromedp.WindowSize(desktop, 900),
+		chromedp.WindowSize(desktop, 900), chromedp.IgnoreCertErrors,
 		chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"))
 	allocated, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(cancel)

@@ -56,7 +56,10 @@ func (br *browser) importUsers(content string) {
 // An operator gets from each problem to its device and its remedy in three clicks, both directly
 // and through nginx, with the configuration from the manual.
 func TestRemedies(t *testing.T) {
-	for route, start := range map[string]func(*testing.T) *browser{"direct": startSecuredBrowser, "nginx": startBehindNginx} {
+	routes := map[string]func(*testing.T) *browser{
+		"direct": startSecuredBrowser, "nginx": startBehindNginx, "nginx without TLS": startBehindPlainNginx,
+	}
+	for route, start := range routes {
 		t.Run(route, func(t *testing.T) {
 			br := start(t)
 			br.logIn()

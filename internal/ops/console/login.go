@@ -21,6 +21,7 @@ func (c *Console) loginAddress(r *http.Request) string {
 // showLogin shows the login form, or redirects a user who is already logged in.
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 	form := &loginForm{To: r.URL.Query().Get("to"), CookieRejected: r.URL.Query().Has("rejected")}
+	form.ProxyDropsTLS = r.TLS != nil && strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")
 
 	// Behind a round-robin load balancer, the node that accepts the cookie and a node that rejects
 	// it would otherwise redirect the browser to each other forever.
@@ -34,6 +35,7 @@ func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 type loginForm struct {
 	To, Name, Fault string
 	CookieRejected  bool
+	ProxyDropsTLS   bool // the cookie is marked as secure, so a browser discards it on plain HTTP
 }
 
 func (f *loginForm) render(bool) content {
@@ -43,6 +45,9 @@ func (f *loginForm) render(bool) content {
 		when(f.CookieRejected, el("p.banner.look", attr("role", "status"),
 			"Your login has ended, or it belongs to another node. If this keeps happening, turn on session affinity "+
 				"in the load balancer, so that a browser stays on one node.")),
+		when(f.ProxyDropsTLS, el("p.banner.look", attr("role", "status"),
+			"This console uses HTTPS, but the proxy serves it over HTTP. If logging in returns you to this page, "+
+				"turn on HTTPS in the proxy.")),
 		hiddenField("to", f.To),
 		el("label", "User name ", el("input", attr("name", "name"), attr("value", f.Name), attr("required"), attr("autofocus"),
 			attr("autocomplete", "username"), attr("autocapitalize", "none"), attr("spellcheck", "false"))),
