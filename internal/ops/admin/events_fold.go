@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"hash/maphash"
 	"net/netip"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -47,15 +48,21 @@ func (ev *events) makeRoomLocked(r *eventRing) {
 		return
 	}
 	r.sinceFold = 0
-	newest := make(map[foldKey]*Event, r.length)
+
+	// A map of whole keys would take a megabyte, which a reconnect storm allocates again and again.
+	seed := maphash.MakeSeed()
+	newest := make(map[uint64]*Event, r.length)
 	for i := r.length - 1; i >= foldStep; i-- {
-		newest[r.at(i).foldKey()] = r.at(i)
+		newest[maphash.Comparable(seed, r.at(i).foldKey())] = r.at(i)
 	}
 	if r.length-foldStep-len(newest) < chunkSize {
 		return
 	}
+
 	for i := foldStep; i < r.length; i++ {
-		if e, to := r.at(i), newest[r.at(i).foldKey()]; e != to {
+		e := r.at(i)
+		key := e.foldKey()
+		if to := newest[maphash.Comparable(seed, key)]; e != to && to.foldKey() == key {
 			to.absorb(e)
 			ev.forgetLocked(e)
 			e.Count = 0
