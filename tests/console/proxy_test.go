@@ -141,7 +141,7 @@ func TestProxyDropsTLS(t *testing.T) {
 // By default, nginx replaces the Host header.
 func TestProxyChangesHost(t *testing.T) {
 	br := startSecuredBrowser(t)
-	br.useNginx("http", "location /mqtt/ { proxy_pass http://" + br.console + "/; proxy_set_header X-Forwarded-Prefix /mqtt; }")
+	br.useNginx("http", "location /mqtt/ { proxy_pass http://"+br.console+"/; proxy_set_header X-Forwarded-Prefix /mqtt; }")
 	br.logIn()
 	br.waitForText("its Host header is " + br.console)
 	br.waitForText("proxy_set_header Host $http_host")
