@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -140,13 +139,13 @@ func TestFleetLogsIn(t *testing.T) {
 	begun := time.Now()
 	for i := range devices {
 		all.Go(func() {
-			for code := mqtt.ServerBusy; code == mqtt.ServerBusy && ctx.Err() == nil; {
-				code = logIn(b.TCP, fmt.Sprint("user-", i))
-				if code == mqtt.ServerBusy {
-					busy.Add(1)
-				} else if code != mqtt.Success {
-					t.Errorf("device %d: %v", i, code)
-				}
+			err := logIn(b.TCP, fmt.Sprint("user-", i))
+			for mqtttest.IsRefused(err, mqtt.ServerBusy) && ctx.Err() == nil {
+				busy.Add(1)
+				err = logIn(b.TCP, fmt.Sprint("user-", i))
+			}
+			if err != nil {
+				t.Errorf("device %d: %v", i, err)
 			}
 		})
 	}
@@ -157,17 +156,14 @@ func TestFleetLogsIn(t *testing.T) {
 	t.Logf("%d devices authenticated within %v, with %d retries after Server Busy", devices, time.Since(begun), busy.Load())
 }
 
-// logIn connects and returns the CONNACK's reason code.
-func logIn(addr, name string) mqtt.ReasonCode {
+// logIn connects as the given user, and disconnects again.
+func logIn(addr, name string) error {
 	c, _, err := mqtttest.Open(addr, &mqtt.Connect{
 		Version: mqtt.V5, CleanStart: true, ReceiveMaximum: 10, ClientID: []byte(name),
 		HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte("s3cret"),
 	})
-	if refused := new(mqtttest.RefusedError); errors.As(err, &refused) {
-		return refused.Code
-	} else if err != nil {
-		return mqtt.UnspecifiedError
+	if err != nil {
+		return err
 	}
-	_ = c.Close()
-	return mqtt.Success
+	return c.Close()
 }

@@ -20,9 +20,10 @@ type verifier struct {
 }
 
 func newVerifier() verifier {
-	// At most half of the CPUs hash passwords, so that connected clients are still served. The
-	// timeout is shorter than both connectTimeout and the timeouts that clients use.
-	const maxWaiting, timeout = 5000, 5 * time.Second
+	// At most half of the CPUs hash passwords, so that connected clients are still served. A
+	// CONNECT may already have waited for half of connectTimeout, which is 10 s by default. The
+	// timeout leaves time for the hash and the CONNACK, so that the client gets an answer.
+	const maxWaiting, timeout = 5000, 4 * time.Second
 	return verifier{key: randomKey(), hashing: throttle.NewSemaphore(max(1, cores.Count()/2), maxWaiting, timeout)}
 }
 
