@@ -62,6 +62,8 @@ func TestUpgradeFrom05(t *testing.T) { upgradeAndRollBack(t, "e3e72807", "from05
 
 func TestUpgradeFrom06(t *testing.T) { upgradeAndRollBack(t, "5fe25d37", "from06") }
 
+func TestUpgradeFrom07(t *testing.T) { upgradeAndRollBack(t, "dab92286", "from07") }
+
 // upgradeAndRollBack upgrades a cluster of a release node by node under load, and then partly rolls
 // it back. Sessions move and nodes are killed while the versions are mixed.
 func upgradeAndRollBack(t *testing.T, commit, name string) {
