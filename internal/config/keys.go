@@ -94,7 +94,8 @@ func connectionKeys() []Key {
 			differs("refuses excess connections with a CONNACK (0x89; 3 in MQTT 3); the Java proxy closes them without one")),
 		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
-			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
+			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet. "+
+				"If the broker is busy, a CONNECT waits for its turn during the first three quarters of it."),
 		key(ConnectConf, "webSocketPing", "45s", durations(time.Second, time.Hour, true),
 			func(c *Config) *time.Duration { return &c.Connections.WebSocketPing },
 			"How long a WebSocket may be idle in both directions before the broker sends a ping frame, so that a proxy keeps it open. "+
@@ -201,8 +202,8 @@ func quotaKeys() []Key {
 				"The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
 			"Maximum number of CONNECT packets that are processed concurrently. "+
-				"Only those with a persistent session or a will count. Up to 32 times as many can wait, for at most 5 s. "+
-				"The rest are refused with 0x89 so that their clients retry."),
+				"Only those with a persistent session or a will count. Up to 32 times as many can wait, within connectTimeout. "+
+				"The rest are closed without a CONNACK, so that their clients retry."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.Quotas.PublishRate },
 			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 "+
 				"MB buffer, and then in its socket. 0 means no limit."),

@@ -18,6 +18,8 @@ import (
 
 // authenticators holds everything that authenticates clients.
 type authenticators struct {
+	host Host
+
 	chain      *auth.Chain                   // has no methods; all chains share its counters
 	all        auth.ByListener               // the chain of each listener
 	access     map[string]*listenerAccess    // by listener; the keys are fixed after startup
@@ -154,7 +156,9 @@ func (l *authenticators) sharedMethod(name string, c *config.Config, log *slog.L
 	case name == auth.LoginToken:
 		one, err = l.newTokenMethod(c, log)
 	default:
-		l.hook, err = hook.NewLogin(hookOptions(c, log))
+		o := hookOptions(c, log)
+		o.Dial = l.host.Dial
+		l.hook, err = hook.NewLogin(o)
 		one = l.hook
 	}
 	l.shared[name] = one

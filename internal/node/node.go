@@ -81,10 +81,12 @@ type Node struct {
 }
 
 func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
-	return &Node{
+	n := &Node{
 		cfg: cfg, log: log, control: control, problems: health.NewTracker(log), auth: newAuthenticators(), addrs: map[string]net.Addr{},
 		pressure: memory.Pressure{IsolateUsers: cfg.Quotas.IsolateUsers},
 	}
+	n.auth.host = control.Host
+	return n
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Some work blocks its goroutine: a CONNECT or a SUBSCRIBE waits for the store, and so may the end
@@ -115,13 +117,13 @@ func (l *admissionLane) admitLocked() {
 	}
 }
 
-// tick adjusts the limit, and returns the connections that have waited for more than timeout ticks.
-// The caller becomes their reader. second is the number of ticks in a second.
-func (l *admissionLane) tick(now uint32, second, timeout int32) (expired []*conn) {
+// tick adjusts the limit, and returns the connections whose time is up. The caller becomes
+// their reader. second is the number of ticks in a second.
+func (l *admissionLane) tick(now uint32, second int32, timeIsUp func(waiter) bool) (expired []*conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(w waiter) bool {
-		if since(now, w.since) > timeout && w.c.parked.CompareAndSwap(uint32(l.id), 0) {
+		if timeIsUp(w) && w.c.parked.CompareAndSwap(uint32(l.id), 0) {
 			expired = append(expired, w.c)
 		}
 		return w.c.parked.Load() != uint32(l.id)
@@ -148,20 +150,34 @@ func (l *admissionLane) adjustLocked(now uint32, second int32) {
 
 // tickLanes is called by the scanner.
 func (s *Server) tickLanes(now uint32) {
-	const never = 1<<31 - 1
+	never := func(waiter) bool { return false }
+	connectIsLate := func(w waiter) bool { return w.c.ConnectTime().ForQueues() <= 0 }
+	packetIsLate := func(w waiter) bool { return since(now, w.since) > s.limits.packet }
 	second := int32(s.ticks(time.Second))
-	for _, c := range s.lanes[connecting].tick(now, second, s.limits.connect/2) {
-		c.refuseWaitingConnect()
+	for _, c := range s.lanes[connecting].tick(now, second, connectIsLate) {
+		c.closeWaitingConnect()
 		s.lanes[ending].add(c, 1)
 	}
 	s.lanes[requesting].tick(now, second, never)
 	s.lanes[ending].tick(now, second, never)
 	for _, id := range []laneID{smallPackets, largePackets} {
-		for _, c := range s.lanes[id].tick(now, second, s.limits.packet) {
+		for _, c := range s.lanes[id].tick(now, second, packetIsLate) {
 			c.rejectInput(noMemoryForPacket())
 			s.lanes[ending].add(c, 1)
 		}
 	}
+}
+
+// closeWaitingConnect ends a connection whose CONNECT has waited too long in its lane. Like every
+// CONNECT that does not get its turn, it gets no CONNACK; see session/admission.go.
+func (c *conn) closeWaitingConnect() {
+	e := &mqtt.Error{Reason: "too many clients are connecting at once", LogFields: []any{"key", "connectTimeout"}}
+	if explain := c.s.opts.ExplainWait; explain != nil {
+		e = explain(e)
+	}
+	c.s.stats.refused.Add(1)
+	c.l.logRefusal(c.sock.peer(), e)
+	c.closeAfterFlush(e.Reason)
 }
 
 // enter takes units of a lane. If the connection has to wait, it returns false, and serve parks the

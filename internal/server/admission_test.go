@@ -77,7 +77,7 @@ func TestLaneGrowth(t *testing.T) {
 	}
 }
 
-func TestWaitingConnectIsRefused(t *testing.T) {
+func TestWaitingConnectIsClosed(t *testing.T) {
 	var held atomic.Int64
 	release := make(chan struct{})
 	defer close(release)
@@ -87,9 +87,11 @@ func TestWaitingConnectIsRefused(t *testing.T) {
 	c := h.dial()
 	send(t, c, connectV5)
 	h.awaitWaiting(1)
-	h.clock.Add(h.ticks(31 * time.Minute))
-	expect(t, c, []byte{0x20, 3, 0, byte(mqtt.ServerBusy), 0})
+	h.clock.Add(h.ticks(46 * time.Minute))
 	expectEnd(t, c)
+	if n := h.Stats().Refused; n != 1 {
+		t.Errorf("%d connections are counted as refused", n)
+	}
 }
 
 // A takeover does not have to wait until the old connection has had its turn.

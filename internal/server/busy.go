@@ -37,21 +37,6 @@ func busyConnack(body []byte) []byte {
 	return []byte{byte(mqtt.CONNACK) << 4, 2, 0, 3} // 3.1.1: connection refused, server unavailable
 }
 
-// refuseWaitingConnect refuses a connection whose CONNECT has waited too long in its lane.
-func (c *conn) refuseWaitingConnect() {
-	input := c.in.mem[c.in.r:c.in.w]
-	if h, n, _ := mqtt.ParseHeader(input); h.Type == mqtt.CONNECT { // handlePackets has checked it
-		c.Send(busyConnack(input[n:][:h.Length]))
-	}
-	e := &mqtt.Error{Reason: "too many clients are connecting at once", LogFields: []any{"waited", c.s.opts.ConnectTimeout / 2}}
-	if explain := c.s.opts.ExplainWait; explain != nil {
-		e = explain(e)
-	}
-	c.s.stats.refused.Add(1)
-	c.l.logRefusal(c.sock.peer(), e)
-	c.closeAfterFlush(e.Reason)
-}
-
 // BeginBatch implements Client.
 func (b *busyClient) BeginBatch() {}
 

@@ -47,6 +47,8 @@ type conn struct {
 
 	smallRecords bool // see maxSmallWrite; constant after the TLS handshake
 
+	acceptedAt uint32 // constant
+
 	readiness atomic.Uint32
 	parked    atomic.Uint32 // a laneID; a goroutine that resets it becomes the reader
 	opening   atomic.Bool   // the connection counts against listener.opening

@@ -289,7 +289,7 @@ func acceptHint(err error) string {
 
 // newConn creates the connection for an accepted socket, and starts its connect timeout.
 func (l *listener) newConn(nc net.Conn) *conn {
-	c := &conn{l: l, s: l.s}
+	c := &conn{l: l, s: l.s, acceptedAt: l.s.now()}
 	c.sock.nc, c.sock.c, c.sock.addr = nc, c, addrOf(nc)
 	c.readiness.Store(claimed | readable) // claimed by the goroutine that will run open
 	c.stream = &c.sock
@@ -297,7 +297,7 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
 	}
-	c.connectBy.Store(l.s.now() + uint32(l.s.limits.connect))
+	c.connectBy.Store(c.acceptedAt + uint32(l.s.limits.connect))
 	return c
 }
 

@@ -33,8 +33,8 @@ type Options struct {
 	// ConnectTimeout limits the time from accepting a socket to accepting its CONNECT, including
 	// handshakes [10 s].
 	ConnectTimeout time.Duration
-	// ExplainWait, if not nil, may replace the reason for refusing a CONNECT that has waited for
-	// its turn for too long.
+	// ExplainWait, if not nil, may replace the reason for closing a connection whose CONNECT has
+	// waited for its turn for too long.
 	ExplainWait func(*mqtt.Error) *mqtt.Error
 	// PacketTimeout closes a connection that sends nothing for this long in the middle of a packet
 	// [1 min].

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
 
 // While the session throttles a client, the reader goroutine is blocked in Client.Packet. If the
@@ -209,7 +210,14 @@ func (c *conn) Gone() bool {
 		return true
 	}
 	in := c.in
-	if !c.sock.isAttached() || c.ahead != nil || in.r < in.w || len(in.free()) == 0 {
+	if c.ahead != nil || in.r < in.w {
+		return false
+	}
+	if !c.sock.isAttached() { // a read would block
+		q, ok := c.sock.unattached().(*quic.Conn)
+		return ok && q.HasEnded()
+	}
+	if len(in.free()) == 0 {
 		return false
 	}
 	n, err := c.stream.Read(in.free())

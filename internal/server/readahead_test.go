@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -142,6 +144,36 @@ func TestReadAheadKeepsTheStream(t *testing.T) {
 		got := slices.DeleteFunc(r.got(), func(p string) bool { return p == fmt.Sprintf("%s0:", mqtt.PINGREQ) })
 		if answered := h.stats.packetsIn.Load() - uint64(len(want)); !slices.Equal(got, want) || answered != uint64(pings) {
 			t.Fatalf("seed %d: %d of %d packets were handled, and %d of %d pings", seed, len(got), len(want), answered, pings)
+		}
+	}
+}
+
+func TestGoneOverOtherTransports(t *testing.T) {
+	ca := newAuthority(t)
+	for kind, options := range map[Kind]client.Options{TLS: {TLS: ca.client(nil, 0)}, WS: {WebSocket: "/mqtt"}, QUIC: {}} {
+		open, closed := make(chan bool, 1), make(chan bool, 1)
+		h := start(t, Options{}, func(r *recorder) {
+			r.packet = func(r *recorder, _ mqtt.Header, _ []byte) bool {
+				open <- !r.conn.Gone()
+				closed <- testutil.Within(testutil.Timeout, r.conn.Gone)
+				return false
+			}
+		}, Listener{Kind: kind, TLS: ca.files(TLSFiles{})})
+
+		var c net.Conn
+		var err error
+		if kind == QUIC {
+			c, err = quic.Dial(t.Context(), h.addr[kind], "127.0.0.1", ca.client(nil, 0))
+		} else {
+			options.Addr = h.addr[kind]
+			c, err = client.Open(t.Context(), &options)
+		}
+		testutil.Must(t, err)
+		mustWrite(t, c, frame(mqtt.CONNECT, 0, nil))
+		wasOpen := testutil.Receive(t, open)
+		_ = c.Close()
+		if !wasOpen || !testutil.Receive(t, closed) {
+			t.Errorf("%s: Gone is wrong; it was %v while the connection was open", kind, !wasOpen)
 		}
 	}
 }

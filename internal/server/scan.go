@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 const hintSlowClient = "the client application or its network cannot keep up with its subscriptions"
@@ -133,6 +134,13 @@ func (c *conn) callback(f func()) {
 	}
 }
 
+// ConnectTime implements session.TimedConn. It leaves out the current tick, which may be almost
+// over, so that a wait for the whole time ends before connectExpired is called.
+func (c *conn) ConnectTime() session.ConnectTime {
+	ticksLeft := max(c.s.limits.connect-since(c.s.now(), c.acceptedAt)-1, 0)
+	return session.ConnectTime{Total: c.s.opts.ConnectTimeout, Left: time.Duration(ticksLeft) * c.s.opts.tick}
+}
+
 // connectExpired handles the connect timeout. It closes the connection unless a CONNECT has been
 // accepted in the meantime, which the reader may not have noticed yet.
 func (c *conn) connectExpired() {
@@ -151,8 +159,7 @@ func (c *conn) connectExpired() {
 			c.startKeepAlive()
 			return
 		}
-		// A CONNECT in its lane gets a response when the lane's own timeout expires.
-		if w, ok := c.client.(StoreWaiter); c.parked.Load() == uint32(connecting) || (ok && w.ConnectExpired()) {
+		if w, ok := c.client.(StoreWaiter); ok && w.ConnectExpired() {
 			c.connectBy.Store(c.s.now() + c.s.ticks(time.Second))
 			return
 		}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -59,6 +60,14 @@ func (az *authorizer) initRemote(tags string) {
 // ACL rules apply to the client.
 func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bool, until time.Time, err error) {
 	q.Client = &az.remote.client
+	if az.phase() < phaseLive {
+		connecting := az.remote.client
+		connecting.WaitUntil = az.waitUntil()
+		if q.Action == acl.Publish { // only the will is checked on the reader goroutine
+			connecting.Gone = az.hasGivenUp
+		}
+		q.Client = &connecting
+	}
 	o, err := az.env.opts.Authorizer.Authorize(ctx, q)
 	if o.Abstained {
 		// the server is only asked about requests that the rules allow
@@ -70,7 +79,7 @@ func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bo
 // authzUnavailable returns the error for a failed request to the authorization server.
 func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
 	return &mqtt.Error{
-		Code: code, Reason: authorizerUnavailable,
+		Code: code, Reason: authorizerUnavailable, Unanswered: errors.Is(err, auth.ErrNoTurn),
 		LogFields: []any{"err", err, "hint", auth.HintOf(err, "restore the server or correct httpAclUrl")},
 	}
 }

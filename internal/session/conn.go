@@ -47,6 +47,12 @@ type PooledConn interface {
 	Pool() *limit.Pool
 }
 
+// TimedConn is a Conn whose CONNECT has to be accepted within a time limit.
+type TimedConn interface {
+	// ConnectTime may be called on any goroutine.
+	ConnectTime() ConnectTime
+}
+
 // Peer describes the other end of a connection.
 type Peer struct {
 	Addr     netip.AddrPort

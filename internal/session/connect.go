@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"math"
 	"time"
 
@@ -63,7 +64,7 @@ func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 		if c.connackState != connackTimedOut {
 			c.report(msgRefused, fault)
 		}
-		c.refuseLocked(fault.Code, fault.Reason)
+		c.refuseLocked(fault)
 		return false
 	}
 	return c.isLive()
@@ -183,14 +184,20 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
-	return c.openSession(p)
+	return c.openSession(p, other != nil)
 }
 
-// openSession is the part of beginSession in which the client holds its ID on this node.
-func (c *Client) openSession(p *mqtt.Connect) *mqtt.Error {
+// openSession is the part of beginSession in which the client holds its ID on this node. tookOver
+// means that it has ended another connection for that, so giving up would no longer be harmless.
+func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 	early, fault := c.checkStoredSession(p)
 	if fault != nil {
 		return fault
+	}
+	if !tookOver && (needsStore(p) || early != nil) {
+		if fault := c.checkTimeForStore(); fault != nil {
+			return fault
+		}
 	}
 	release, fault := c.reserveSession(p, early)
 	if fault != nil {
@@ -210,6 +217,9 @@ func (c *Client) openSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 
+	c.mu.Lock()
+	c.storeHadTime = !c.connectTime().isMostlyUsed()
+	c.mu.Unlock()
 	old, err := c.connect(p, early, w)
 	if err != nil {
 		return c.connackFault(err)
@@ -259,7 +269,10 @@ func (c *Client) checkBeforeTakeover(p *mqtt.Connect, other *Client) *mqtt.Error
 	if err != nil {
 		return c.connackFault(err)
 	}
-	return c.checkSession(p, stored)
+	if fault := c.checkSession(p, stored); fault != nil {
+		return fault
+	}
+	return c.checkTimeForStore()
 }
 
 // prepareSession runs the steps between Store.Connect and CONNACK. early is the session as it was
@@ -310,6 +323,7 @@ func (c *Client) connackFault(err error) *mqtt.Error {
 	case mqtt.UnspecifiedError, mqtt.TopicNameInvalid:
 		e.Code = mqtt.ServerUnavailable
 	}
+	e.Unanswered = errors.Is(err, store.ErrNoTurn)
 	return e
 }
 

@@ -123,7 +123,7 @@ func (c *Client) storeEventWill() (connectedAt int64) {
 // publishLostEvents publishes the disconnect events of the client's earlier connections whose nodes
 // have died or do not respond. After an error, they are published late, when they become due.
 func (c *Client) publishLostEvents(prefix string) {
-	const maxLost, poll = 8, 10 * time.Millisecond
+	const maxLost, poll, publishTimeout = 8, 10 * time.Millisecond, 4 * time.Second
 	m := c.m
 	found, _, _ := m.opts.Directory.Clients(&store.ClientQuery{Prefix: prefix, Limit: maxLost})
 	deadline := time.Now().Add(max(eventHandoff-c.age(), eventTimeout))
@@ -144,7 +144,7 @@ func (c *Client) publishLostEvents(prefix string) {
 		if s != nil && s.Will != nil {
 			m.wills.PublishEarly(store.PendingWill{Client: s.Client, Will: s.Will})
 		}
-		_ = m.wills.Await(earlier.Client) // a failure has been logged
+		_ = m.wills.Await(earlier.Client, publishTimeout) // a failure has been logged
 	}
 }
 

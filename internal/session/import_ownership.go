@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -13,7 +14,8 @@ import (
 // consumer has it, which is then detached.
 func (m *Manager) Reserve(id string) (release func()) {
 	if m.consumers.has(id) {
-		ctx, cancel := context.WithTimeout(context.Background(), m.opts.Limits.TakeoverTimeout)
+		const detachTimeout = 10 * time.Second
+		ctx, cancel := context.WithTimeout(context.Background(), detachTimeout)
 		defer cancel()
 		if own, _, err := m.evict(ctx, id); err == nil {
 			return func() { m.forget(own) }

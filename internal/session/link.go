@@ -52,6 +52,7 @@ type link struct {
 	// A publish was refused, and the connection is about to be closed. See receiver_full.go.
 	ignoresPublishes bool
 	connackState     connackState
+	storeHadTime     bool   // see storeTimedOutLocked
 	otherAcks        uint16 // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
 	// These belong to login, but fit into padding here. mu guards neither.
 	listed   bool  // auth.Identity.Listed
@@ -212,36 +213,42 @@ func (l *link) keepScratch(b []byte) {
 }
 
 // refuse rejects a CONNECT and closes the connection [MQTT-3.1.4-5] [MQTT-3.2.2-5].
-func (l *link) refuse(code mqtt.ReasonCode, reason string) {
+func (l *link) refuse(why *mqtt.Error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refuseLocked(code, reason)
+	l.refuseLocked(why)
 }
 
 // refuseLocked is like refuse, but mu must be held. Once the client ID has been claimed, any
 // goroutine may call it.
-func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
+func (l *link) refuseLocked(why *mqtt.Error) {
 	if l.hasEnded() {
 		return
 	}
 	l.stopLocked(phaseEnded)
 	if l.connackState != connackTimedOut {
-		l.sendRefusalLocked(code, reason)
+		l.sendRefusalLocked(why)
 	}
 }
 
-func (l *link) sendRefusalLocked(code mqtt.ReasonCode, reason string) {
-	l.env.stats.Refused[refusal(code)].Add(1)
-	if l.version != 0 { // a client that sent no recognizable CONNECT gets no CONNACK
-		a := &mqtt.Connack{Code: code}
+func (l *link) sendRefusalLocked(why *mqtt.Error) {
+	l.env.stats.Refused[refusal(why.Code)].Add(1)
+	if l.getsConnack(why) {
+		a := &mqtt.Connack{Code: why.Code}
 		if l.version == mqtt.V5 && l.wantsReasons {
-			a.Reason = reason
+			a.Reason = why.Reason
 		}
-		if l.version == mqtt.V5 || (code != mqtt.MalformedPacket && code != mqtt.ProtocolError) { // [MQTT-3.1.4-1 in 3.1.1]
-			l.sendPacketLocked(a)
-		}
+		l.sendPacketLocked(a)
 	}
 	l.conn.Close()
+}
+
+// getsConnack decides whether a client that is not accepted is told so, or is only disconnected.
+func (l *link) getsConnack(why *mqtt.Error) bool {
+	if why.Unanswered || l.version == 0 { // without a version, there was no recognizable CONNECT
+		return false
+	}
+	return l.version == mqtt.V5 || (why.Code != mqtt.MalformedPacket && why.Code != mqtt.ProtocolError) // [MQTT-3.1.4-1 in 3.1.1]
 }
 
 // endForStoreLocked ends the connection because a store operation failed. The operation was not

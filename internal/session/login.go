@@ -51,6 +51,7 @@ func credentialsRevoked() *mqtt.Error {
 func (li *login) authenticate(p *mqtt.Connect) *mqtt.Error {
 	r := li.authRequest(string(p.Username), p.HasUsername)
 	r.HasPassword, r.Password, r.CleanStart, r.Gone = p.HasPassword, p.Password, p.CleanStart, li.hasGivenUp
+	r.WaitUntil = li.waitUntil()
 	who, result := li.env.opts.Auth.Authenticate(r)
 	return li.identified(who, result, p)
 }
@@ -102,7 +103,9 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 	}
 	facts = append(facts, "hint", auth.HintOf(who.Err, result.Hint()))
 	isDeleted := errors.Is(who.Err, auth.ErrUserDeleted)
-	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: isDeleted}
+	return &mqtt.Error{
+		Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: isDeleted, Unanswered: result == auth.Busy,
+	}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {
@@ -130,7 +133,7 @@ func (li *login) endLogin(why *mqtt.Error) {
 		}
 		li.endLocked(code, why.Reason)
 	} else {
-		li.refuseLocked(why.Code, why.Reason)
+		li.refuseLocked(why)
 	}
 	li.mu.Unlock()
 	if !ended {

@@ -94,7 +94,7 @@ func TestCredentialsRevokedDuringConnect(t *testing.T) {
 func TestLoginRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for result, want := range map[auth.Result]mqtt.ReasonCode{
-			auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword, auth.Busy: mqtt.ServerBusy,
+			auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword,
 		} {
 			log := &testutil.LogBuffer{}
 			b := newBroker(t, logTo(log))

@@ -189,9 +189,8 @@ type Limits struct {
 	PendingConnects int   // CONNECTs that use the store concurrently [1024]
 	PublishRate     int   // messages per second that a client may publish [unlimited]
 	PublishBytes    int64 // bytes of PUBLISH packets per second that a client may send [unlimited]
-	// how long a CONNECT waits for the client's previous connection to end [10 s]
-	TakeoverTimeout  time.Duration
-	ProgressInterval time.Duration // interval between checkpoints of acknowledged messages [1 s]
+	// interval between checkpoints of acknowledged messages [1 s]
+	ProgressInterval time.Duration
 }
 
 func (l Limits) withDefaults() Limits {
@@ -225,9 +224,6 @@ func (l Limits) withDefaults() Limits {
 	l.TopicAliases = min(max(l.TopicAliases, 0), math.MaxUint16)
 	if l.SessionExpiry == 0 {
 		l.SessionExpiry = 7 * 24 * time.Hour
-	}
-	if l.TakeoverTimeout <= 0 {
-		l.TakeoverTimeout = 10 * time.Second
 	}
 	if l.ProgressInterval <= 0 {
 		l.ProgressInterval = time.Second

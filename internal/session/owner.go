@@ -95,6 +95,7 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 	} else {
 		old, err = c.m.opts.Store.Connect(&store.Change{
 			Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: expiry, Clean: p.CleanStart, Will: will,
+			WaitUntil: c.waitInStoreUntil,
 		})
 		if err != nil {
 			return nil, err
@@ -170,7 +171,7 @@ func (m *Manager) loseClient(client, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.isLive() {
-		c.refuseLocked(mqtt.ServerBusy, reason)
+		c.refuseLocked(&mqtt.Error{Code: mqtt.ServerBusy, Reason: reason})
 	} else {
 		c.takeOverLocked(reason)
 		if reason == takenElsewhere {

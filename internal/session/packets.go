@@ -76,7 +76,7 @@ func (c *Client) InvalidPacket(err error) {
 	errors.As(err, &e)
 	if !c.isLive() {
 		c.report(msgRefused, e)
-		c.refuse(e.Code, e.Reason)
+		c.refuse(e)
 		return
 	}
 	c.report(msgDisconnected, e)

@@ -223,7 +223,13 @@ func (cl *client) wantConnack(code mqtt.ReasonCode) {
 	}
 }
 
-// While the store is slow, CONNECTs wait in a bounded queue and the rest are refused. A client that
+func (cl *client) wantNoConnack() {
+	cl.t.Helper()
+	cl.wantClosed()
+	cl.nothing()
+}
+
+// While the store is slow, CONNECTs wait in a bounded queue and the rest are closed. A client that
 // disconnects while waiting gets neither a session nor a will. Clean sessions are not delayed.
 func TestAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -239,14 +245,14 @@ func TestAdmission(t *testing.T) {
 			waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
 		}
 		testutil.WhenIdle(t, "the admission queue is full", func() bool { return b.m.admission.Full() })
-		b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
+		b.connectInBackground("too many").wantNoConnack()
 		b.connect(mqtt.V5, "clean")
 
 		slow.left.Store(true)
 		waiting[0].left.Store(true)
 		release()
 		for _, cl := range []*client{slow, waiting[0]} {
-			cl.wantConnack(mqtt.ServerBusy)
+			cl.wantNoConnack()
 			cl.gone()
 		}
 		for _, cl := range waiting[1:] {

@@ -64,6 +64,9 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
+	if e.Unanswered {
+		args = append(args, "connack", "none")
+	}
 	args = append(args, e.LogFields...)
 	// packaging/fail2ban/rocketmqtt.conf matches failed logins by the fields up to the address.
 	if msg == msgRefused && isFailedLogin(e) {

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"time"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -36,16 +38,33 @@ func (e *env) IsDiskSlow() bool { return e.diskSpeed() != store.DiskNormal }
 func (e *env) extendsTimeouts() bool { return e.diskSpeed() == store.DiskSlow }
 
 // ExplainWait returns the fault of a CONNECT that has waited too long. If the disk is slow, that
-// replaces the given reason, which is only a symptom.
+// replaces the given reason, which is only a symptom. A stalled disk is an outage, and the
+// client is told of that.
 func (e *env) ExplainWait(fault *mqtt.Error) *mqtt.Error {
-	if !e.IsDiskSlow() {
+	speed := e.diskSpeed()
+	if speed == store.DiskNormal {
 		return fault
 	}
-	return &mqtt.Error{Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", health.SlowDisk.Hint}}
+	return &mqtt.Error{
+		Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", health.SlowDisk.Hint},
+		Unanswered: fault.Unanswered && speed != store.DiskStalled,
+	}
 }
 
-func (e *env) storeTimedOut() *mqtt.Error {
-	return e.ExplainWait(&mqtt.Error{Code: mqtt.ServerUnavailable, Reason: "timed out waiting for the store"})
+const storeTimedOut = "timed out waiting for the store"
+
+// storeTimedOutLocked returns the fault of a CONNECT whose time is up. That is only a refusal if
+// the store has had most of the time. Otherwise, the CONNECT has spent it waiting for its turn.
+func (c *Client) storeTimedOutLocked() *mqtt.Error {
+	return c.m.ExplainWait(&mqtt.Error{Code: mqtt.ServerUnavailable, Reason: storeTimedOut, Unanswered: !c.storeHadTime})
+}
+
+// waitInStoreUntil implements store.Change.WaitUntil.
+func (c *Client) waitInStoreUntil() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.storeHadTime = false
+	return c.waitUntil()
 }
 
 // ConnectExpired handles the connect timeout of a client that has done its part, and reports
@@ -60,14 +79,10 @@ func (c *Client) ConnectExpired() (handled bool) {
 	// The phase stays as it is, because the reader must finish the CONNECT as if the network had
 	// failed. See the end of prepareSession.
 	c.connackState = connackTimedOut
-	fault := c.m.storeTimedOut()
+	fault := c.storeTimedOutLocked()
+	fault.Unanswered = fault.Unanswered || was == connackCommitted
 	c.report(msgRefused, fault)
-	if was == connackCommitted {
-		c.m.stats.Refused[refusal(fault.Code)].Add(1)
-		c.conn.Close()
-	} else {
-		c.sendRefusalLocked(fault.Code, fault.Reason)
-	}
+	c.sendRefusalLocked(fault)
 	return true
 }
 
@@ -77,7 +92,7 @@ func (c *Client) checkTimeout(commits bool) *mqtt.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.connackState == connackTimedOut {
-		return c.m.storeTimedOut()
+		return c.storeTimedOutLocked()
 	}
 	if commits {
 		c.connackState = connackCommitted

@@ -43,7 +43,7 @@ func New(opts Options) (*Manager, error) {
 		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.appendAndTraceWill,
 		Discarded: func(client string) { m.dropUnread(client, 1, store.DropNoSpace) },
 	})
-	m.admission = throttle.NewSemaphore(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
+	m.admission = throttle.NewSemaphore(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot)
 	opts.Store.Start(store.Events{
 		Records: opts.Router.Deliver, NextSubscription: opts.Router.NextSubscription,
 		OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, Orphaned: m.orphaned, Impaired: m.setImpaired,

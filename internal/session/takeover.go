@@ -48,7 +48,7 @@ func (c *Client) takeOverLocked(reason string) {
 // claim makes c the only owner of its client ID on this node, and ends any previous connection with
 // that ID [MQTT-3.1.4-3]. A non-nil result refuses the CONNECT.
 func (m *Manager) claim(c *Client) *mqtt.Error {
-	deadline := time.NewTimer(m.opts.Limits.TakeoverTimeout)
+	deadline := time.NewTimer(c.connectTime().Left)
 	defer deadline.Stop()
 
 	// Several connections may wait for the same ID, and only one gets it. The others start again.
@@ -81,9 +81,8 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 				deadline.Reset(time.Second)
 				continue
 			}
-			return m.ExplainWait(&mqtt.Error{
-				Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end",
-				LogFields: []any{"other", old.peer.Addr},
+			return m.noTurn(&mqtt.Error{
+				Reason: "timed out waiting for the client's previous connection to end", LogFields: []any{"other", old.peer.Addr},
 			})
 		}
 	}

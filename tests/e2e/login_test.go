@@ -2,8 +2,11 @@ package e2e
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +18,10 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	mqttclient "github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -113,25 +119,64 @@ func TestTokenPermissions(t *testing.T) {
 	}
 }
 
-// A whole fleet reconnects at once, each device with its own credentials, and all devices are
-// eventually accepted. When the broker is too busy to authenticate a device, it tells the device to
-// retry. ROCKETMQTT_TEST_SCALE multiplies the iteration count of the password hash.
-func TestFleetLogsIn(t *testing.T) {
-	const devices = 1500
-	iterations := testutil.Scale(t, 101)
+// fleetPasswords returns the setting for a password file with the users user-0, user-1 and so on,
+// whose password is s3cret.
+func fleetPasswords(t *testing.T, devices, iterations int) string {
+	t.Helper()
 	hash, err := auth.HashPassword("s3cret", iterations)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var users strings.Builder
 	for i := range devices {
 		fmt.Fprintf(&users, "user-%d:%s\n", i, hash)
 	}
 	file := filepath.Join(t.TempDir(), "passwords")
-	if err := os.WriteFile(file, []byte(users.String()), 0o600); err != nil {
-		t.Fatal(err)
+	testutil.Must(t, os.WriteFile(file, []byte(users.String()), 0o600))
+	return "passwordFile=" + file
+}
+
+// On every transport, a client that does not get its turn to hash a password gets no CONNACK.
+func TestPasswordQueueRefusesNobody(t *testing.T) {
+	const devices, iterations = 40, 500_000 // several seconds of work
+	t.Setenv("GOMAXPROCS", "2")
+	b := broker.StartSecure(t, broker.Options{Kind: broker.Rocketmqtt, NoRace: true, Set: []string{
+		"bindAddress=127.0.0.1", "connectTimeout=1s", fleetPasswords(t, devices, iterations),
+	}})
+	ctx := t.Context()
+	transports := []func() (net.Conn, error){
+		func() (net.Conn, error) { return net.Dial("tcp", b.TCP) },
+		func() (net.Conn, error) { return tls.Dial("tcp", "127.0.0.1:"+b.TLSPort, b.Client) },
+		func() (net.Conn, error) {
+			return mqttclient.Open(ctx, &mqttclient.Options{Addr: b.WS, WebSocket: "/mqtt"})
+		},
+		func() (net.Conn, error) { return quic.Dial(ctx, "127.0.0.1:"+b.QUICPort, "localhost", b.Client) },
 	}
-	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"passwordFile=" + file, "bindAddress=127.0.0.1"}})
+	testutil.Eventually(t, "a client waits in vain", func() bool {
+		var all sync.WaitGroup
+		for i := range devices {
+			all.Go(func() {
+				nc, err := transports[i%len(transports)]()
+				if err != nil { // on a busy machine, the handshake can time out
+					return
+				}
+				defer nc.Close()
+				_, err = mqtttest.Handshake(wire.New(nc, mqtt.V5), loginOf(fmt.Sprint("user-", i)))
+				if _, refused := errors.AsType[*mqtttest.RefusedError](err); refused {
+					t.Errorf("device %d: %v", i, err)
+				}
+			})
+		}
+		all.Wait()
+		return strings.Contains(b.Log(), auth.Busy.Reason())
+	})
+}
+
+// A whole fleet reconnects at once, each device with its own credentials, and all devices are
+// eventually accepted. They retry only after a closed connection. ROCKETMQTT_TEST_SCALE multiplies
+// the iteration count of the password hash.
+func TestFleetLogsIn(t *testing.T) {
+	const devices = 1500
+	passwords := fleetPasswords(t, devices, testutil.Scale(t, 101))
+	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{passwords, "bindAddress=127.0.0.1"}})
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var all sync.WaitGroup
@@ -140,7 +185,7 @@ func TestFleetLogsIn(t *testing.T) {
 	for i := range devices {
 		all.Go(func() {
 			err := logIn(b.TCP, fmt.Sprint("user-", i))
-			for mqtttest.IsRefused(err, mqtt.ServerBusy) && ctx.Err() == nil {
+			for mqtttest.IsClosed(err) && ctx.Err() == nil {
 				busy.Add(1)
 				err = logIn(b.TCP, fmt.Sprint("user-", i))
 			}
@@ -153,15 +198,19 @@ func TestFleetLogsIn(t *testing.T) {
 	if ctx.Err() != nil {
 		t.Errorf("not all devices connected within %v", testutil.Timeout)
 	}
-	t.Logf("%d devices authenticated within %v, with %d retries after Server Busy", devices, time.Since(begun), busy.Load())
+	t.Logf("%d devices authenticated within %v, with %d retries", devices, time.Since(begun), busy.Load())
+}
+
+func loginOf(name string) *mqtt.Connect {
+	return &mqtt.Connect{
+		Version: mqtt.V5, CleanStart: true, ReceiveMaximum: 10, ClientID: []byte(name),
+		HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte("s3cret"),
+	}
 }
 
 // logIn connects as the given user, and disconnects again.
 func logIn(addr, name string) error {
-	c, _, err := mqtttest.Open(addr, &mqtt.Connect{
-		Version: mqtt.V5, CleanStart: true, ReceiveMaximum: 10, ClientID: []byte(name),
-		HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte("s3cret"),
-	})
+	c, _, err := mqtttest.Open(addr, loginOf(name))
 	if err != nil {
 		return err
 	}

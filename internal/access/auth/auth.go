@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -31,10 +32,20 @@ type Request struct {
 	// Tags is a copy of Identity.Tags. It is only set in an AuthzRequest.
 	Tags string
 
+	// WaitUntil is when a CONNECT stops waiting for its turn, such as for a password check. Work
+	// that needs no waiting still starts after that time. It is zero for other requests.
+	WaitUntil time.Time
 	// Gone, if not nil, reports whether the client has stopped waiting for the answer. It may only
-	// be called on the goroutine that called Authenticate.
+	// be called on the goroutine that called Authenticate or Authorize.
 	Gone func() bool
 }
+
+// ErrNoTurn means that a request was never made, because Request.WaitUntil passed or the client
+// left while the request waited for its turn.
+var ErrNoTurn = errors.New("the client's turn did not come in time")
+
+// IsGone reports whether the client is known to have stopped waiting for the answer.
+func (r *Request) IsGone() bool { return r.Gone != nil && r.Gone() }
 
 // Certificate returns the client certificate that TLS has verified, or nil.
 func (r *Request) Certificate() *x509.Certificate {

@@ -38,7 +38,7 @@ type Chain struct {
 type Stats struct {
 	File, Users, Token, HTTP, Signature, Certificate, Anonymous atomic.Int64
 
-	Busy        atomic.Int64 // too many password checks were in progress
+	Busy        atomic.Int64 // too many clients were authenticating at once
 	Unavailable atomic.Int64 // an authentication server, its keys or the users were unavailable
 }
 
@@ -105,7 +105,7 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 		switch {
 		case result == UsersUnavailable:
 			unavailable = true
-		case result != NotKnown && result != Allowed && unavailable:
+		case result != NotKnown && result != Allowed && result != Busy && unavailable:
 			return Identity{}, UsersUnavailable, LoginUsers
 		case result == WrongPassword:
 			return who.explainPrecedence(r.Username, l, methods[i+1:]), result, l.Name

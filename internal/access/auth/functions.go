@@ -25,19 +25,48 @@ var ErrFunctionUnavailable = errors.New("temporarily unavailable")
 // calls is a semaphore for the running calls of one function of an embedding program.
 type calls chan struct{}
 
-// run returns the error with which f has denied access, or the reason why it has not decided.
-func (c calls) run(ctx context.Context, name string, f func(context.Context) error) (denial, undecided error) {
-	ctx, cancel := context.WithTimeout(ctx, functionTimeout)
-	defer cancel()
-	var result <-chan error
+// enter takes a slot. A CONNECT waits for it until r.WaitUntil, and any other call until ctx ends.
+func (c calls) enter(ctx context.Context, r *Request) error {
 	select {
 	case c <- struct{}{}:
-		result = callback.Go(func() error {
-			defer func() { <-c }()
-			return f(ctx)
-		})
-	case <-ctx.Done():
+		return nil
+	default:
 	}
+	var timeout <-chan time.Time
+	if !r.WaitUntil.IsZero() {
+		timeout = time.After(time.Until(r.WaitUntil))
+	}
+	select {
+	case c <- struct{}{}:
+		if r.IsGone() {
+			<-c
+			return ErrNoTurn
+		}
+		return nil
+	case <-timeout:
+		return ErrNoTurn
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// run returns the error with which f has denied access, or the reason why it has not decided.
+func (c calls) run(ctx context.Context, r *Request, name string, f func(context.Context) error) (denial, undecided error) {
+	if r.WaitUntil.IsZero() { // the wait counts toward the timeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, functionTimeout)
+		defer cancel()
+	}
+	if err := c.enter(ctx, r); err != nil {
+		return nil, &HintError{err, fmt.Sprintf("%d calls of the program's function %s are running; make it return sooner", cap(c), name)}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, functionTimeout)
+	defer cancel()
+	result := callback.Go(func() error {
+		defer func() { <-c }()
+		return f(ctx)
+	})
 	var err error
 	select {
 	case err = <-result:
@@ -70,10 +99,10 @@ func LoginBy(f func(context.Context, *Request) error) Authenticator {
 func (l loginFunction) Authenticate(r *Request) (Identity, Result) {
 	own := *r
 	own.Password, own.Gone = bytes.Clone(r.Password), nil
-	denial, undecided := l.run(context.Background(), "Authenticate", func(ctx context.Context) error { return l.f(ctx, &own) })
+	denial, undecided := l.run(context.Background(), r, "Authenticate", func(ctx context.Context) error { return l.f(ctx, &own) })
 	switch {
 	case undecided != nil:
-		return Identity{Err: undecided}, HookUnavailable
+		return Undecided(undecided)
 	case denial != nil:
 		return Identity{Err: denial}, NotAuthorized
 	}
@@ -98,7 +127,7 @@ func (authorizeFunction) Name() string { return "Options.Authorize" }
 func (a authorizeFunction) Authorize(ctx context.Context, q *AuthzRequest) (AuthzResult, error) {
 	own := *q
 	own.Topic = strings.Clone(q.Topic) // the call can outlast the packet
-	denial, undecided := a.run(ctx, "Authorize", func(ctx context.Context) error { return a.f(ctx, own) })
+	denial, undecided := a.run(ctx, q.Client, "Authorize", func(ctx context.Context) error { return a.f(ctx, own) })
 	if denial != nil {
 		a.log.Info("the function Authorize has denied access", "client", q.Client.ClientID, "topic", own.Topic, "err", denial)
 	}

@@ -306,8 +306,8 @@ func TestBurstOfLoginsHashesOnce(t *testing.T) {
 		users := mustParse(t, "ann:"+vectors()["pbkdf2"])
 		other := mustParse(t, "ann:"+strings.Replace(vectors()["pbkdf2"], "$101$", "$102$", 1))
 		f := NewPasswordFile(users)
-		f.hashing = throttle.NewSemaphore(1, 10, time.Minute)
-		f.hashing.Enter()
+		f.hashing = throttle.NewSemaphore(1, 10)
+		f.hashing.Enter(time.Time{})
 		for i, password := range []string{"s3cret", "s3cret", "wrong", "s3cret"} {
 			go func() {
 				r := &Request{HasUsername: true, Username: "ann", HasPassword: true, Password: []byte(password)}

@@ -15,7 +15,7 @@ const (
 	NotAuthorized         // the client is recognized but not allowed (0x87, 5)
 	NotKnown              // try the next method; if there is none, refuse (0x86, 4)
 	WrongPassword         // the user exists, but the password is wrong (0x86, 4)
-	Busy                  // too many password checks are in progress (0x89, 3)
+	Busy                  // the client's turn did not come in time (no CONNACK)
 
 	NamelessCertificate // the certificate has no usable name (0x87, 5)
 	NoUsername          // the client must send a user name (0x87, 5)
@@ -77,6 +77,14 @@ var refusals = [numResults]struct{ reason, hint string }{
 	NoScram: {
 		reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER",
 	},
+}
+
+// Undecided returns the result for an authentication server or function that has given no answer.
+func Undecided(err error) (Identity, Result) {
+	if errors.Is(err, ErrNoTurn) {
+		return Identity{Err: err}, Busy
+	}
+	return Identity{Err: err}, HookUnavailable
 }
 
 // Reason describes the refusal in terms that are safe to send to the client.

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"time"
 
 	"github.com/xdg-go/scram"
 
@@ -20,22 +19,20 @@ type verifier struct {
 }
 
 func newVerifier() verifier {
-	// At most half of the CPUs hash passwords, so that connected clients are still served. A
-	// CONNECT may already have waited for half of connectTimeout, which is 10 s by default. The
-	// timeout leaves time for the hash and the CONNACK, so that the client gets an answer.
-	const maxWaiting, timeout = 5000, 4 * time.Second
-	return verifier{key: randomKey(), hashing: throttle.NewSemaphore(max(1, cores.Count()/2), maxWaiting, timeout)}
+	// At most half of the CPUs hash passwords, so that connected clients are still served.
+	const maxWaiting = 5000
+	return verifier{key: randomKey(), hashing: throttle.NewSemaphore(max(1, cores.Count()/2), maxWaiting)}
 }
 
 // limited runs a slow check of a password when it is its turn. It returns Allowed, WrongPassword or
 // Busy.
 func (v *verifier) limited(r *Request, check func() bool) Result {
-	if !v.hashing.Enter() {
+	if !v.hashing.Enter(r.WaitUntil) {
 		return Busy
 	}
 	defer v.hashing.Leave()
 	switch {
-	case r.Gone != nil && r.Gone():
+	case r.IsGone():
 		return Busy
 	case check() && r.HasPassword:
 		return Allowed

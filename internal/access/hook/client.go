@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
@@ -89,6 +90,8 @@ type call struct {
 	values   Values
 	group    string // see fairLimiter
 	fresh    bool   // bypasses the cache
+	// connect is the CONNECT that waits for the answer, or nil.
+	connect *auth.Request
 }
 
 // ask returns the server's answer, from the cache if possible. An error means that no answer is
@@ -131,13 +134,19 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 
 // send sends a request, and retries once if the server seems to be restarting.
 func (c *client) send(ctx context.Context, q call, req request) (*response, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	slot, err := c.limiter.acquire(ctx, q.group)
+	if q.connect == nil { // the wait counts toward the timeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+	}
+	slot, err := c.awaitTurn(ctx, q)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errBusy, err)
 	}
 	defer c.limiter.release(slot)
+
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
 	resp, err := c.roundTrip(ctx, q, req)
 	if err == nil && (resp.status < http.StatusBadGateway || resp.status > http.StatusGatewayTimeout) {
 		return resp, nil
@@ -146,6 +155,33 @@ func (c *client) send(ctx context.Context, q call, req request) (*response, erro
 		return resp, err
 	}
 	return c.roundTrip(ctx, q, req)
+}
+
+// awaitTurn takes a slot of the limiter. A CONNECT has its own deadline for that, so that the wait
+// does not shorten the server's time and make the server appear to be unavailable.
+func (c *client) awaitTurn(ctx context.Context, q call) (*group, error) {
+	if q.connect == nil {
+		return c.limiter.acquire(ctx, q.group)
+	}
+	ctx, cancel := context.WithDeadline(ctx, q.connect.WaitUntil)
+	defer cancel()
+	slot, err := c.limiter.acquire(ctx, q.group)
+	if err != nil {
+		return nil, auth.ErrNoTurn
+	}
+	if q.connect.IsGone() {
+		c.limiter.release(slot)
+		return nil, auth.ErrNoTurn
+	}
+	return slot, nil
+}
+
+// waitingConnect returns the value for call.connect.
+func waitingConnect(r *auth.Request) *auth.Request {
+	if r.WaitUntil.IsZero() {
+		return nil
+	}
+	return r
 }
 
 func (c *client) roundTrip(ctx context.Context, q call, req request) (*response, error) {

@@ -78,14 +78,14 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 			return auth.Identity{Err: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
 		}
 	}
-	q := call{values: clientValues(&l.opts, r), group: addressGroup(r)}
+	q := call{values: clientValues(&l.opts, r), group: addressGroup(r), connect: waitingConnect(r)}
 	q.values["password"], q.values["clean_session"] = string(r.Password), strconv.FormatBool(r.CleanStart)
 	q.values["password_or_null"] = quoteOrNull(q.values["password"], r.HasPassword)
 
 	a, err := l.askUser(context.Background(), q)
 	switch {
 	case err != nil:
-		return auth.Identity{Err: err}, auth.HookUnavailable
+		return auth.Undecided(err)
 	case a.Decision == Ignore:
 		return auth.Identity{Err: cmp.Or(a.Reason, errors.New("the server does not know the client"))}, auth.NotKnown
 	case a.Decision == Deny:
@@ -100,8 +100,9 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	// fewer rights instead, an MQTT 3 client's messages would be dropped silently.
 	isSuperuser, err := l.askSuperuser(context.Background(), q)
 	if err != nil {
-		return auth.Identity{Err: err}, auth.HookUnavailable
+		return auth.Undecided(err)
 	}
+	q.connect = nil // a recheck outlives the CONNECT
 	switch {
 	case l.opts.Recheck > 0:
 		who.Recheck = l.recheckAll(q, r, &who, isSuperuser)

@@ -76,7 +76,7 @@ var toRoutingKey = strings.NewReplacer("/", ".", "+", "*")
 // Authorize implements auth.Authorizer.
 func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest) (auth.AuthzResult, error) {
 	v := clientValues(&p.opts, question.Client)
-	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username}
+	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username, connect: waitingConnect(question.Client)}
 	if question.Client.Username == "" {
 		q.group = addressGroup(question.Client)
 	}

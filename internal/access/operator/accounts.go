@@ -63,7 +63,10 @@ func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Caller, st
 	if !a.allowAttempt(from, time.Now()) {
 		return Caller{}, nil, LoginThrottled
 	}
-	id, result := a.file.Authenticate(&auth.Request{HasUsername: true, Username: name, HasPassword: true, Password: []byte(password)})
+	const maxWait = 4 * time.Second // for the turn to hash the password
+	id, result := a.file.Authenticate(&auth.Request{
+		HasUsername: true, Username: name, HasPassword: true, Password: []byte(password), WaitUntil: time.Now().Add(maxWait),
+	})
 	switch result {
 	case auth.Allowed:
 	case auth.Busy:

@@ -132,7 +132,7 @@ func connections() []family {
 			"Number of clients that were refused temporarily because the list of users or the server at httpLoginUrl or jwtKeysUrl "+
 				"was unavailable. The log has the cause."),
 		single(counter, "logins_busy_total", func(s *Sources) int64 { return s.Logins.Busy.Load() },
-			"Number of clients that were refused temporarily because too many password checks were in progress. "+
+			"Number of clients that were disconnected because too many password checks or login requests were in progress. "+
 				"If this keeps growing, use cheaper password hashes (see docs/guides/limits.md)."),
 		single(gauge, "bans", func(s *Sources) int64 { return s.Bans },
 			"Number of active bans, including automatic ones. The limit is 100,000. "+

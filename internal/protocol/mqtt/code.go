@@ -64,6 +64,8 @@ type Error struct {
 	// Intended marks a refusal that an operator has asked for, by banning the client or by revoking
 	// its credentials. It is recorded like any other, but is not a problem of the broker.
 	Intended bool
+	// Unanswered marks a CONNECT that is closed without a CONNACK. Code then only classifies it.
+	Unanswered bool
 }
 
 // Error returns e.Reason.

@@ -139,6 +139,9 @@ func (c *Conn) Abort() { _ = c.conn.CloseWithError(0, "") }
 
 func closeTransport(t *quicgo.Transport) error { return errors.Join(t.Close(), t.Conn.Close()) }
 
+// HasEnded reports whether either side has closed the connection, and not just its stream.
+func (c *Conn) HasEnded() bool { return c.conn.Context().Err() != nil }
+
 // TLS returns the result of the handshake.
 func (c *Conn) TLS() *tls.ConnectionState { return new(c.conn.ConnectionState().TLS) }
 

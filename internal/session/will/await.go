@@ -2,6 +2,7 @@ package will
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -11,20 +12,17 @@ import (
 // connection handles no packet before CONNACK, so the "offline" will of an old connection can never
 // arrive after the "online" message of the new one.
 
-const (
-	// willTimeout is how long a CONNECT waits for the wills of earlier connections.
-	willTimeout = 4 * time.Second
-	// While another node is publishing a will, the store is polled at intervals that double from
-	// minWillPoll up to store.MaxWillPoll.
-	minWillPoll = 2 * time.Millisecond
-)
+// While another node is publishing a will, the store is polled at intervals that double from
+// minWillPoll up to store.MaxWillPoll.
+const minWillPoll = 2 * time.Millisecond
 
-// ErrTimeout means that Await has given up.
+// ErrTimeout means that Await has given up. store.ErrNoTurn accompanies it if Await was waiting for
+// another node.
 var ErrTimeout = errors.New("timed out waiting for the store")
 
 // Await publishes the wills of the client's earlier connections that are due, and waits until none
-// remain.
-func (p *Publisher) Await(client string) error {
+// remain, for at most maxWait.
+func (p *Publisher) Await(client string, maxWait time.Duration) error {
 	var timeout <-chan time.Time
 	for poll := minWillPoll; ; poll = min(2*poll, store.MaxWillPoll) {
 		// The store is checked before this node's list of wills in flight, because the store
@@ -40,7 +38,7 @@ func (p *Publisher) Await(client string) error {
 
 		// One timeout covers all wills. It starts only here, because most clients have none.
 		if timeout == nil {
-			timeout = time.After(willTimeout)
+			timeout = time.After(maxWait)
 		}
 
 		// The CONNECT publishes the next will itself, because PublishDue may have a long backlog.
@@ -57,7 +55,9 @@ func (p *Publisher) Await(client string) error {
 			return err
 		case !timedOut:
 		case p.opts.KeepWaiting != nil && p.opts.KeepWaiting():
-			timeout = nil // the next iteration starts a new one
+			timeout = time.After(time.Second)
+		case w == nil:
+			return fmt.Errorf("%w: %w", ErrTimeout, store.ErrNoTurn)
 		default:
 			return ErrTimeout
 		}

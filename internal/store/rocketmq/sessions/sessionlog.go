@@ -299,8 +299,10 @@ type connectResult struct {
 // the previous owner.
 func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	timeout := l.k.opts.Timers.HandoffTimeout + connectMargin
-	t := time.NewTimer(timeout)
-	defer t.Stop()
+	waitUntil := c.WaitUntil
+	if waitUntil == nil {
+		waitUntil = func() time.Time { return time.Now().Add(timeout) }
+	}
 
 	q := sessionlog.QueueOf(c.Client, len(l.queues))
 	endHurry := l.queues[q].Reader.Hurry()
@@ -308,9 +310,8 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 
 	// An unavailable queue refuses the CONNECT at once.
 	if l.Unavailable(q) == nil {
-		if !l.windows[q].enter(l.Lag(q), t.C) {
-			return nil, l.explainTimeout(c.Client, fmt.Errorf("%w: timed out after %v waiting for the session log to catch up",
-				store.ErrUnavailable, timeout))
+		if !l.windows[q].enter(l.Lag(q), waitUntil) {
+			return nil, fmt.Errorf("%w: %w with the session log, and %w", store.ErrUnavailable, store.ErrBehind, store.ErrNoTurn)
 		}
 		defer func() { l.windows[q].leave(l.Lag(q)) }()
 	}
@@ -323,7 +324,7 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	var r connectResult
 	select {
 	case r = <-done:
-	case <-t.C:
+	case <-time.After(timeout):
 		if l.Abandon(c.Client) {
 			err := fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q",
 				store.ErrUnavailable, timeout, c.Client)
@@ -351,14 +352,15 @@ func (l *sessionLog) EarlierWills(client string) ([]store.PendingWill, error) {
 	return wills, err
 }
 
-// explainTimeout adds store.ErrBehind to err if this node's view of a client's queue lags.
+// explainTimeout adds store.ErrBehind and store.ErrNoTurn to err if this node's view of a client's
+// queue lags.
 func (l *sessionLog) explainTimeout(client string, err error) error {
 	const minLag = time.Second // less explains no timeout
 	lag, _ := l.queues[sessionlog.QueueOf(client, len(l.queues))].Backlog()
 	if lag < minLag {
 		return err
 	}
-	return fmt.Errorf("%w: %w, and is %v behind", err, store.ErrBehind, lag.Round(time.Second))
+	return fmt.Errorf("%w: %w: %w, and is %v behind", err, store.ErrNoTurn, store.ErrBehind, lag.Round(time.Second))
 }
 
 // Gone implements store.Sessions.

@@ -27,8 +27,9 @@ type connectWindow struct {
 	waiting []chan struct{}
 }
 
-// enter waits for a turn until the timeout. If it returns true, the caller must call leave.
-func (w *connectWindow) enter(lag time.Duration, timeout <-chan time.Time) bool {
+// enter waits for a turn until the time that it gets from until, which it calls only if it has to
+// wait. If it returns true, the caller must call leave.
+func (w *connectWindow) enter(lag time.Duration, until func() time.Time) bool {
 	w.mu.Lock()
 	if lag > maxLag {
 		w.limit = max(w.active, minConnects)
@@ -46,7 +47,7 @@ func (w *connectWindow) enter(lag time.Duration, timeout <-chan time.Time) bool 
 	select {
 	case <-admitted:
 		return true
-	case <-timeout:
+	case <-time.After(time.Until(until())):
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

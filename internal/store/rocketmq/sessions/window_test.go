@@ -10,6 +10,7 @@ import (
 func TestConnectWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w connectWindow
+		after := func(d time.Duration) func() time.Time { return func() time.Time { return time.Now().Add(d) } }
 		const lagging, surplus = 2 * maxLag, 100
 		for range minConnects + surplus {
 			w.enter(0, nil)
@@ -17,7 +18,7 @@ func TestConnectWindow(t *testing.T) {
 		admitted := make(chan int, 5)
 		for i := range cap(admitted) {
 			go func() {
-				if w.enter(lagging, nil) {
+				if w.enter(lagging, after(time.Hour)) {
 					admitted <- i
 				}
 			}()
@@ -34,7 +35,7 @@ func TestConnectWindow(t *testing.T) {
 				t.Errorf("%s: admitted %v, want %v", when, got, want)
 			}
 		}
-		if w.enter(lagging, time.After(time.Second)) {
+		if w.enter(lagging, after(time.Second)) {
 			t.Error("a CONNECT entered a full window")
 		}
 		for range surplus {
@@ -50,7 +51,7 @@ func TestConnectWindow(t *testing.T) {
 		}
 		expect("at the end", 0, 1)
 		for range surplus {
-			if !w.enter(0, time.After(time.Second)) {
+			if !w.enter(0, after(time.Second)) {
 				t.Fatal("the limit has outlived the overload")
 			}
 		}
