@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/container"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -111,7 +111,7 @@ func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) stri
 		text += "The service needs a data directory that belongs to its user. Create it, and add it to\n" +
 			"ReadWritePaths with sudo systemctl edit " + serviceName + ".\n"
 	}
-	if len(c.Host) == 0 && isInContainer() {
+	if len(c.Host) == 0 && container.Detect() {
 		text += "A container does not know the address that clients connect to, so add it with --renew --host.\n"
 	}
 
@@ -126,13 +126,6 @@ func (c *initCommand) formatCreated(d *setupDescription, isKeyPrivate bool) stri
 	return text + fmt.Sprintf("\nNext, start %s:\n  %s\nThen send a message, and enroll a device:\n"+
 		"  rocketmqtt pub -h %s -p %d --cafile %s -u %s -P %s -t hello -m world\n  %s\n",
 		what, start, termtext.ShellWord(d.host()), d.Port, termtext.ShellWord(d.CAFile), termtext.ShellWord(d.User), d.Password, enroll)
-}
-
-// isInContainer looks for the files that Docker and Podman create.
-func isInContainer() bool {
-	_, docker := os.Stat("/.dockerenv")
-	_, podman := os.Stat("/run/.containerenv")
-	return docker == nil || podman == nil
 }
 
 func (c *initCommand) formatRepeated(d *setupDescription) string {

@@ -29,6 +29,7 @@ type Config struct {
 
 	Version            mqtt.Version
 	ClientID           string
+	HostID             *HostID // nil unless ClientID is a default that contains the host name
 	Username, Password string
 	CleanSession       bool
 	LocalCleanSession  bool

@@ -37,6 +37,8 @@ type relay struct {
 	*consumer.Attachment
 	config  *Config
 	out, in routes
+	// see chooseClientID; empty if clientId has always been set
+	defaultID string
 
 	*clock
 	*state
@@ -85,12 +87,16 @@ type dialResult struct {
 // Serve implements consumer.Spec.
 func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
 	facts := a.Session.Before.Facts()
+	c, defaultID := c.chooseClientID(facts, a)
+	a.Update(func(status *consumer.Condition) { status.ClientID = c.ClientID })
+
 	followsOtherName, err := c.followsOtherName(a.Options.Store, &a.Session.Before, facts)
 	if err != nil {
 		a.Session.Close(err)
 		return err
 	}
 	r := newRelay(c, a, facts, followsOtherName)
+	r.defaultID = defaultID
 	err = r.run(ctx, r.review(c, &a.Session.Before, followsOtherName))
 	a.Session.Close(err)
 	r.link.workers.Wait()

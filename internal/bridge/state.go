@@ -28,6 +28,8 @@ const (
 	factStale    = "stale"    // store.StaleFact or store.RolledBackFact
 	factStopped  = "stopped"  // state.stoppedAt, after a clean stop
 
+	factDefaultID = "default" // relay.defaultID
+
 	factChanged = "changed" // a topic with mirror.Missed
 	factUnsure  = "unsure"  // a topic with mirror.Unsure
 	factRefused = "refused" // the sum of a value
@@ -307,6 +309,7 @@ func (r *relay) hasUnsavedValues() bool {
 func (r *relay) save(final bool) {
 	r.savedOffline = r.link.remote == nil
 	facts := r.facts(r.savedOffline, final)
+	facts[fact{kind: factDefaultID, text: r.defaultID}.String()] = true
 	var add, remove []string
 	for f := range facts {
 		if !r.saved[f] {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -81,7 +80,8 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it.",
 			mustAgree),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
-			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster.", mustAgree),
+			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster. In a container, "+
+				"the bridge keeps its default when the host name changes.", mustAgree),
 		field(s, "localClientId", "", texts(), func(b *Bridge) *string { return &b.LocalClientID },
 			"The local_clientid that the bridge had in mosquitto. The command import needs it to find the bridge's queue."),
 		field(s, "username", "", texts(), func(b *Bridge) *string { return &b.Username }, "User name on the remote broker."),
@@ -222,6 +222,7 @@ func (l *loader) completeBridges(confDir string) {
 	for _, name := range slices.Sorted(maps.Keys(l.config.Bridges)) {
 		b, prefix := l.config.Bridges[name], "bridge."+name+"."
 		b.Name = name
+		l.fillBridgeClientID(b, prefix)
 		l.fillBridgeDefaults(b, prefix)
 		l.checkBridge(b, prefix)
 		l.completeBridgeTLS(b, prefix, confDir)
@@ -235,18 +236,35 @@ func (l *loader) completeBridges(confDir string) {
 	}
 }
 
-func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
-	if b.ClientID == "" {
-		// every node has to use the same ID, to resume the session on the remote broker
-		host, err := os.Hostname()
-		if err != nil || l.config.Store.Type == StoreRocketMQ {
-			host = "rocketmqtt"
+// fillBridgeClientID completes the client ID, and the topic that contains it. In a cluster, every
+// node has to use the same ID, to resume the session on the remote broker.
+func (l *loader) fillBridgeClientID(b *Bridge, prefix string) {
+	key, isCluster := prefix+"clientId", l.config.Store.Type == StoreRocketMQ
+	suffix := strings.ReplaceAll("-"+b.Name, ".", "-") // NATS refuses IDs with dots
+	switch {
+	case l.settings[key].from == MosquittoDefault:
+		b.HostID = &bridge.HostID{Suffix: strings.TrimPrefix(b.ClientID, l.host.Name), Setting: "remote_clientid "}
+	case b.ClientID != "":
+	case isCluster || l.host.Name == "":
+		b.ClientID = "rocketmqtt" + suffix
+	default:
+		b.ClientID = strings.ReplaceAll(l.host.Name, ".", "-") + suffix
+		b.HostID = &bridge.HostID{Suffix: suffix, Setting: l.spelledLike(prefix+"address", key) + "="}
+	}
+
+	// On a machine, the ID is not kept, because copies of a disk image need different IDs.
+	if id := b.HostID; id != nil {
+		id.Kept, id.InTopic = l.host.IsContainer || isCluster, b.NotificationTopic == ""
+		if id.Kept && l.isSet(key) {
+			l.reasons[key] = MosquittoDefault + ", unless the bridge has run under another host name"
 		}
-		b.ClientID = strings.ReplaceAll(host+"-"+b.Name, ".", "-") // NATS refuses IDs with dots
 	}
 	if b.NotificationTopic == "" {
-		b.NotificationTopic = "$SYS/broker/connection/" + b.ClientID + "/state"
+		b.NotificationTopic = bridge.StateTopic(b.ClientID)
 	}
+}
+
+func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 	if !l.isSet(prefix + "localCleanSession") {
 		b.LocalCleanSession = b.CleanSession
 	}

@@ -2,11 +2,13 @@ package config
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func loadBridge(settings ...string) (*Config, *Report, error) {
@@ -87,5 +89,52 @@ func TestWarningsAboutBridgeRules(t *testing.T) {
 		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q and %v, want %q", rules, got, err, want)
 		}
+	}
+}
+
+func TestDefaultClientID(t *testing.T) {
+	const address, topics = "bridge.a.b.address=hub", "bridge.a.b.topics=#"
+	translated := []Setting{{Key: "bridge.a.b.clientId", Value: "gw.1.a", From: MosquittoDefault}}
+	for name, c := range map[string]struct {
+		options   Options
+		container bool
+		id        string
+		want      *bridge.HostID
+	}{
+		"a machine":   {id: "gw-1-a-b", want: &bridge.HostID{Suffix: "-a-b", InTopic: true, Setting: "bridge.a.b.clientId="}},
+		"a cluster":   {options: Options{Set: []string{"NAMESRV_ADDR=127.0.0.1:9876"}}, container: true, id: "rocketmqtt-a-b"},
+		"a chosen ID": {options: Options{Base: translated, Set: []string{"bridge.a.b.clientId=x"}}, container: true, id: "x"},
+		"a container": {
+			container: true, id: "gw-1-a-b",
+			want: &bridge.HostID{Suffix: "-a-b", Kept: true, InTopic: true, Setting: "bridge.a.b.clientId="},
+		},
+		"mosquitto.conf": {
+			options: Options{Base: translated}, id: "gw.1.a",
+			want: &bridge.HostID{Suffix: ".a", InTopic: true, Setting: "remote_clientid "},
+		},
+		"mosquitto.conf in a cluster": {
+			options: Options{Base: translated, Set: []string{"NAMESRV_ADDR=127.0.0.1:9876"}},
+			id:      "gw.1.a", want: &bridge.HostID{Suffix: ".a", Kept: true, InTopic: true, Setting: "remote_clientid "},
+		},
+	} {
+		c.options.Host, c.options.Set = &Host{Name: "gw.1", IsContainer: c.container}, append(c.options.Set, address, topics)
+		cfg, _, err := Load(c.options)
+		testutil.Must(t, err)
+		if b := cfg.Bridges["a.b"]; b.ClientID != c.id || !reflect.DeepEqual(b.HostID, c.want) {
+			t.Errorf("%s: got %s and %+v", name, b.ClientID, b.HostID)
+		}
+	}
+}
+
+// The line that keeps an old client ID has the form in which the bridge was configured.
+func TestClientIDSettingInTheEnvironment(t *testing.T) {
+	o := Options{Host: &Host{Name: "gw"}, Environ: []string{"ROCKETMQTT_BRIDGE_UP_ADDRESS=hub", "ROCKETMQTT_BRIDGE_UP_TOPICS=#"}}
+	cfg, _, err := Load(o)
+	testutil.Must(t, err)
+	o.Environ = append(o.Environ, cfg.Bridges["up"].HostID.Setting+"old-up")
+	cfg, _, err = Load(o)
+	testutil.Must(t, err)
+	if id := cfg.Bridges["up"].ClientID; id != "old-up" {
+		t.Errorf("%q yields the ID %s", o.Environ, id)
 	}
 }

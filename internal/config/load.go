@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/container"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
 )
 
@@ -19,6 +21,7 @@ type Options struct {
 	Environ []string // "NAME=value", as returned by os.Environ
 	WorkDir string   // the base of a relative dataDir; if empty, dataDir stays relative
 	Home    string   // what ~ means in a path; if empty, ~ is an ordinary name
+	Host    *Host    // if nil, the machine that the process runs on
 
 	// Functions names what a program that embeds the broker decides by itself.
 	Functions Functions
@@ -40,6 +43,23 @@ type Options struct {
 type Setting struct {
 	Key, Value string
 	From       string // source for messages, such as "mosquitto.conf:12"
+}
+
+// MosquittoDefault is the Setting.From of a value that no line of a mosquitto.conf asks for.
+const MosquittoDefault = "mosquitto's default"
+
+// Host is the machine or container that a configuration is for.
+type Host struct {
+	Name        string // empty if it is unknown
+	IsContainer bool
+}
+
+func (o *Options) host() Host {
+	if o.Host != nil {
+		return *o.Host
+	}
+	name, _ := os.Hostname()
+	return Host{Name: name, IsContainer: container.Detect()}
 }
 
 // Value is one setting in the effective configuration.
@@ -97,6 +117,7 @@ func DataDir(o Options) (dir string, ok bool) {
 func newLoader(o Options) *loader {
 	return &loader{
 		keys:     Keys(),
+		host:     o.host(),
 		config:   &Config{Auth: Auth{Functions: o.Functions}},
 		report:   &Report{Warnings: slices.Clone(o.Warnings)},
 		settings: map[string]setting{},
@@ -136,6 +157,7 @@ func load(o Options, noQUIC error) *loader {
 
 type loader struct {
 	keys     []Key
+	host     Host
 	index    map[string]*Key
 	config   *Config
 	report   *Report

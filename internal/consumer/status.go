@@ -106,6 +106,7 @@ type Monitor struct {
 
 // Condition is the part of the status that Monitor.mu guards. A bridge sets the exported fields.
 type Condition struct {
+	ClientID    string // Description.ClientID, unless the bridge has kept an earlier one
 	Stalled     bool
 	Rate        int
 	SetAside    int
@@ -224,7 +225,7 @@ func (m *Monitor) status() Status {
 	m.mu.Unlock()
 	n := m.Counters
 	s := Status{
-		Name: m.about.Name, ClientID: m.about.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
+		Name: m.about.Name, ClientID: c.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
 		Topics: m.about.Topics, Webhook: m.about.kind() == store.KindWebhook,
 		Lag: m.Lag(), Lagging: c.lagging, Rate: c.Rate, SetAside: c.SetAside, OldestAside: c.OldestAside,
 		Connects: n.Connects.Load(), Sent: n.Sent.Load(), Received: n.Received.Load(), Echoes: n.Echoes.Load(),

@@ -62,7 +62,7 @@ type supervisor struct {
 func (s *Set) newSupervisor(ctx context.Context, spec Spec, n *Counters) *supervisor {
 	m := &Monitor{about: spec.Describe(), Counters: n, Log: throttle.New(s.opts.Log, 10*time.Second, time.Now)}
 	m.about.Holdup = m.holdup
-	m.condition = Condition{state: Connecting, since: time.Now(), address: m.about.Address}
+	m.condition = Condition{ClientID: m.about.ClientID, state: Connecting, since: time.Now(), address: m.about.Address}
 	sv := &supervisor{
 		Monitor: m, spec: spec, opts: &s.opts, withdraw: s.opts.Sessions.Declare(m.about.Name),
 		tried: make(chan struct{}), stopped: make(chan struct{}),

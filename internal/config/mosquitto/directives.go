@@ -232,7 +232,8 @@ func bridgeDirectives() []directive {
 		structural("connection", word, (*translator).beginBridge, "The name of the bridge."),
 		combined("address addresses", text, "`address`"),
 		combined("topic", line, "`topics`"),
-		combined("remote_clientid clientid", text, "`clientId`. The default is `HOSTNAME.NAME`, as in mosquitto."),
+		combined("remote_clientid clientid", text, "`clientId`. The default is `HOSTNAME.NAME`, as in mosquitto, but a container "+
+			"[keeps it](../reference/bridges.md#client-ids)."),
 		direct("remote_username username", text, "username", nil, ""),
 		direct("remote_password password", text, "password", nil, ""),
 		direct("cleansession", boolean, "cleanSession", nil, ""),

@@ -50,7 +50,7 @@ func Translate(path string, flags Flags) (*Translation, error) {
 }
 
 // fromDefault is the source of a setting that no line of the file asks for.
-const fromDefault = "mosquitto's default"
+const fromDefault = config.MosquittoDefault
 
 type translator struct {
 	Translation

@@ -268,6 +268,24 @@ func TestEveryDirectiveHasOneRow(t *testing.T) {
 	}
 }
 
+// Following the line of the warning about a changed host name sets the ID.
+func TestDefaultClientID(t *testing.T) {
+	load := func(lines string) *config.Bridge {
+		got, err := translateLines(lines, Flags{})
+		testutil.Must(t, err)
+		cfg, _, err := config.Load(config.Options{Base: got.Settings})
+		testutil.Must(t, err)
+		return cfg.Bridges["b"]
+	}
+	id := load(bridged).HostID
+	if id == nil || id.Suffix != ".b" {
+		t.Fatalf("got %+v", id)
+	}
+	if b := load(bridged + id.Setting + "old.b"); b.ClientID != "old.b" || b.HostID != nil {
+		t.Errorf("got %s and %+v", b.ClientID, b.HostID)
+	}
+}
+
 // Conf files that are written from a translation yield the same configuration.
 func TestProperties(t *testing.T) {
 	got, err := translateLines(withTLS+bridged+`username u|remote_password s3\cret é = #|log_dest file /l\og`, Flags{})
