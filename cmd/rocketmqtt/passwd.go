@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/term"
@@ -50,9 +51,10 @@ func (p *passwdRun) run() error {
 	if err := p.checkArguments(); err != nil {
 		return err
 	}
-	hash := ""
+	var password, hash string
 	if !p.Delete && !p.Convert {
-		password, err := p.readPassword()
+		var err error
+		password, err = p.readPassword()
 		if err != nil {
 			return err
 		}
@@ -67,20 +69,28 @@ func (p *passwdRun) run() error {
 		return p.writeError(fmt.Errorf("lock %s: %w", p.File, err))
 	}
 	defer unlock()
-	var old []byte
-	if !p.Create {
-		old, err = os.ReadFile(p.path)
-		if err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
-			return err
-		}
+
+	existing, err := p.readFile()
+	if err != nil {
+		return err
+	}
+	if hash != "" {
+		hash = auth.ReuseHash(existing, p.User, password, hash)
+	}
+	old := existing
+	if p.Create {
+		old = nil
 	}
 	next, done, err := p.edit(old, hash)
 	if err != nil {
 		return err
 	}
-	if err := writePasswords(p.path, next); err != nil {
+	if hash != "" && hasSameLines(existing, next) {
+		done = "unchanged"
+	} else if err := writePasswords(p.path, next); err != nil {
 		return p.writeError(err)
 	}
+
 	p.warnIfInvalid(next)
 	if !p.Mosquitto {
 		_, err = fmt.Fprintf(p.env.Stdout, "%s: user %s %s\n", p.File, p.User, done)
@@ -89,6 +99,32 @@ func (p *passwdRun) run() error {
 		p.warnAboutStoredUser()
 	}
 	return err
+}
+
+// readFile returns the text of the file as the broker reads it, because editing other bytes would
+// damage the file, or miss the user. With -c, the file is only a source of a hash to reuse.
+func (p *passwdRun) readFile() ([]byte, error) {
+	if info, err := os.Stat(p.path); p.Create && (err != nil || !info.Mode().IsRegular()) {
+		return nil, nil
+	}
+	b, err := os.ReadFile(p.path)
+	if err == nil {
+		b, err = textfile.Decode(p.File, b)
+	}
+	if err == nil {
+		err = textfile.CheckLines(p.File, b)
+	}
+	if err != nil && (p.Create || (!p.Delete && errors.Is(err, fs.ErrNotExist))) {
+		return nil, nil
+	}
+	return b, err
+}
+
+// hasSameLines reports whether two files differ at most in their line ends.
+func hasSameLines(a, b []byte) bool {
+	return slices.EqualFunc(slices.Collect(bytes.Lines(a)), slices.Collect(bytes.Lines(b)), func(x, y []byte) bool {
+		return bytes.Equal(bytes.TrimRight(x, " \t\r\n"), bytes.TrimRight(y, " \t\r\n"))
+	})
 }
 
 func (p *passwdRun) checkArguments() error {
@@ -123,14 +159,6 @@ func (p *passwdRun) hash(password string) (string, error) {
 
 // edit returns the new contents of the file, and what happened to the user.
 func (p *passwdRun) edit(old []byte, hash string) (next []byte, done string, err error) {
-	// Editing other bytes than the broker reads would damage the file, or miss the user.
-	old, err = textfile.Decode(p.File, old)
-	if err == nil {
-		err = textfile.CheckLines(p.File, old)
-	}
-	if err != nil {
-		return nil, "", err
-	}
 	if p.Convert {
 		next, err = p.hashPlainText(old)
 		return next, "", err
