@@ -37,6 +37,8 @@ type console struct {
 	active   atomic.Pointer[admin.Admin] // admin, while it is open
 	identity *server.Identity            // nil without TLS
 
+	loadUsers func(*config.Config) (*operator.Users, error) // for accounts
+
 	cluster atomic.Pointer[admin.Cluster] // for the metrics, which outlast active
 
 	socket string                 // the path of the API socket, or "" if none is open
@@ -56,7 +58,8 @@ func (n *Node) openConsole(ctx context.Context) error {
 	c.started, c.history = time.Now(), admin.NewHistory()
 	c.history.LimitEvents(cmp.Or(n.control.Host.MaxEvents, n.cfg.MemoryBudget().History))
 	if n.cfg.Console.UsersFile != "" || n.cfg.Console.Password != "" {
-		users, err := loadConsoleUsers(n.cfg)
+		c.loadUsers = consoleUsersLoader(n.cfg.Console.Password)
+		users, err := c.loadUsers(n.cfg)
 		if err != nil {
 			return err
 		}
@@ -146,7 +149,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	}))
 	c.server.Use(mux)
 	if c.accounts != nil && n.cfg.Console.UsersFile != "" {
-		if err := watch(n.auth.files, n.cfg.Console.UsersFile, n.cfg, loadConsoleUsers, c.accounts.Reload); err != nil {
+		if err := watch(n.auth.files, n.cfg.Console.UsersFile, n.cfg, c.loadUsers, c.accounts.Reload); err != nil {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -87,6 +89,37 @@ func TestConsoleUsers(t *testing.T) {
 	if code := getOverviewAs(t, addr, "alice", "alice"); code != http.StatusUnauthorized {
 		t.Errorf("alice got status %d after being removed", code)
 	}
+}
+
+// An edit of the console's user file does not log out the user of consolePassword.
+func TestConsolePasswordOutlastsAReload(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "users")
+	testutil.Must(t, os.WriteFile(file, nil, 0o600))
+	addr := porttest.Addr(t)
+	_, port, _ := net.SplitHostPort(addr)
+	runStandalone(t, "consolePort="+port, "consoleAddress=127.0.0.1", "consoleUsers="+file, "consolePassword=long-enough")
+	jar, err := cookiejar.New(nil)
+	testutil.Must(t, err)
+	browser := http.Client{Jar: jar, Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	expectOverview := func(method, path string, form url.Values) {
+		t.Helper()
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, strings.NewReader(form.Encode()))
+		testutil.Must(t, err)
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		resp, err := browser.Do(r)
+		testutil.Must(t, err)
+		defer func() { _ = resp.Body.Close() }()
+		if resp.StatusCode != http.StatusOK || resp.Request.URL.Path != "/" {
+			t.Fatalf("%s %s ends at %s with status %d", method, path, resp.Request.URL, resp.StatusCode)
+		}
+	}
+	expectOverview(http.MethodPost, "/login", url.Values{"name": {"admin"}, "password": {"long-enough"}})
+
+	hash, err := auth.HashPassword("bob", 1)
+	testutil.Must(t, err)
+	testutil.Must(t, os.WriteFile(file, []byte("bob:"+hash+"\n"), 0o600))
+	testutil.Eventually(t, "bob can authenticate", func() bool { return getOverviewAs(t, addr, "bob", "bob") == http.StatusOK })
+	expectOverview(http.MethodGet, "/", nil)
 }
 
 // If the console port is in use, the node runs without a console.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -92,8 +93,15 @@ func readJWTSecret(c *config.Config) ([]byte, error) {
 	return b, nil
 }
 
-// loadConsoleUsers returns the console users from consoleUsers and consolePassword.
-func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
+// consoleUsersLoader returns a function that loads the console users from consoleUsers and
+// consolePassword. It hashes that password only once, because a new salt would log its user out.
+func consoleUsersLoader(password string) func(*config.Config) (*operator.Users, error) {
+	const iterations = 10_000
+	adminHash := sync.OnceValues(func() (string, error) { return auth.HashPassword(password, iterations) })
+	return func(c *config.Config) (*operator.Users, error) { return loadConsoleUsers(c, adminHash) }
+}
+
+func loadConsoleUsers(c *config.Config, adminHash func() (string, error)) (*operator.Users, error) {
 	var b []byte
 	var err error
 	if c.Console.UsersFile != "" {
@@ -103,7 +111,10 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 		}
 	}
 	if c.Console.Password != "" {
-		b, err = operator.WithAdmin(b, c.Console.Password)
+		hash, err := adminHash()
+		if err == nil {
+			b, err = operator.WithAdmin(b, hash)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Console.UsersFile, err)
 		}

@@ -119,7 +119,7 @@ func (v *validator) checkJWTKeys() {
 
 func (v *validator) checkConsoleUsers() {
 	path := v.cfg.Console.UsersFile
-	users, err := loadConsoleUsers(v.cfg)
+	users, err := consoleUsersLoader(v.cfg.Console.Password)(v.cfg)
 	if !v.check("consoleUsers", err) {
 		return
 	}

@@ -91,7 +91,7 @@ func TestLoginRateLimit(t *testing.T) {
 
 // WithAdmin adds an operator, and fails if the file already has a user of that name.
 func TestWithAdmin(t *testing.T) {
-	b, err := WithAdmin([]byte("alice:"+hash(t, "a")), "secret")
+	b, err := WithAdmin([]byte("alice:"+hash(t, "a")), hash(t, "secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestWithAdmin(t *testing.T) {
 		who.Role != Operator {
 		t.Errorf("%+v, %v", who, outcome)
 	}
-	if _, err := WithAdmin([]byte("admin:x"), "secret"); err == nil {
+	if _, err := WithAdmin([]byte("admin:x"), hash(t, "secret")); err == nil {
 		t.Error("a duplicate admin user was accepted")
 	}
 }

@@ -77,13 +77,8 @@ func ParseUsers(b []byte) (*Users, error) {
 // Admin is the name of the user that WithAdmin adds.
 const Admin = "admin"
 
-// WithAdmin returns a copy of a users file with Admin added as an operator with the given password.
-func WithAdmin(users []byte, password string) ([]byte, error) {
-	const iterations = 10_000
-	hash, err := auth.HashPassword(password, iterations)
-	if err != nil {
-		return nil, err
-	}
+// WithAdmin returns a copy of a users file with Admin added as an operator with the given hash.
+func WithAdmin(users []byte, hash string) ([]byte, error) {
 	out, found := auth.SetPassword(bytes.Clone(users), Admin, hash+":"+string(Operator))
 	if found {
 		return nil, fmt.Errorf("the users file already defines the user %s: remove one of the two definitions", Admin)
