@@ -1,6 +1,8 @@
 package bridge_test
 
 import (
+	"archive/zip"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -23,18 +25,19 @@ const changedID = "the default client ID of a bridge has changed"
 type gateway struct {
 	*broker
 	hub  *broker
+	name string // of the bridge
 	conf string
 }
 
 func newGateway(t *testing.T) *gateway {
-	g := &gateway{broker: newBroker(t), hub: newBroker(t).start(), conf: t.TempDir()}
+	g := &gateway{broker: newBroker(t), hub: newBroker(t).start(), name: "up", conf: t.TempDir()}
 	g.write("")
 	return g
 }
 
 // write replaces the configuration with one that has additional lines.
 func (g *gateway) write(lines string) {
-	text := "bridge.up.address=" + g.hub.addr + "\nbridge.up.topics=commands/# in 1\n" + lines
+	text := fmt.Sprintf("bridge.%[1]s.address=%s\nbridge.%[1]s.topics=commands/# in 1\n%[3]s", g.name, g.hub.addr, lines)
 	testutil.Must(g.t, os.WriteFile(filepath.Join(g.conf, config.ConnectConf), []byte(text), 0o600))
 }
 
@@ -152,6 +155,29 @@ func TestClientIDInAContainer(t *testing.T) {
 		}
 		g.hub.subscriber("monitor", "link").ReceiveMessage("link", "1", 1)
 	})
+}
+
+// Version 0.7 ran this bridge on the host "vm". Upgrading a container changes the host name too.
+func TestClientIDAfterAnUpgrade(t *testing.T) {
+	for _, c := range []struct {
+		host     config.Host
+		id       string
+		warnings int
+	}{{container("new"), "vm-cloud", 0}, {machine("vm"), "vm-cloud", 0}, {machine("new"), "new-cloud", 1}} {
+		testutil.Simulate(t, fmt.Sprint(c.host), func(t *testing.T) {
+			sample, err := zip.OpenReader("../../tests/migrate/testdata/dab92286/default-id.zip")
+			testutil.Must(t, err)
+			defer func() { _ = sample.Close() }()
+			g := newGateway(t)
+			testutil.Must(t, os.CopyFS(g.dir, sample))
+			g.name = "cloud"
+			g.write("")
+
+			g.startOn(c.host)
+			g.expectID(c.id)
+			g.expectWarnings(c.warnings)
+		})
+	}
 }
 
 func TestClientIDOnAMachine(t *testing.T) {

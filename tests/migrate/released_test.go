@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// These directories hold data that the binaries of versions 0.4 to 0.6 wrote. Do not
+// These directories hold data that the binaries of versions 0.4 to 0.7 wrote. Do not
 // regenerate it, because it stands for the data that users have. record.sh in each directory ran
 // one scenario on each store, and ended it with kill -9. The backup and the export were taken just
 // before that. The RocketMQ brokers were in memory, and brokers.json in rocketmq.zip has their
@@ -25,6 +25,7 @@ const (
 	samples04 = "testdata/51a2f37e/"
 	samples05 = "testdata/e3e72807/"
 	samples06 = "testdata/5fe25d37/"
+	samples07 = "testdata/dab92286/"
 )
 
 // recording holds the values that record.sh printed for one store.
@@ -55,6 +56,10 @@ func standaloneRecordings() []recording {
 			release: "0.6", format: 6, dir: samples06, stalledJobs: []int{1, 4}, generated: "HHKYDMMIIE4ZYAC455SPRHOCZL",
 			acknowledged: "log-0-90-fffede1a51043d06-1a2d5e1c85d", pending: "log-0-95-fffe080b79a42799-1a2d5e1c8cb",
 		},
+		{
+			release: "0.7", format: 7, dir: samples07, stalledJobs: []int{1, 4}, generated: "BVNFALYEPK3LCKTVNY572FPFC6",
+			acknowledged: "log-0-90-fffeb5359365d69b-1a2e0d41312", pending: "log-0-96-fffec2a44da581a3-1a2e0d4138f",
+		},
 	}
 }
 
@@ -74,6 +79,11 @@ func rocketMQRecordings() []recording {
 			release: "0.6", format: 6, dir: samples06, stalledJobs: []int{1, 4}, beforeSnapshot: 89, retainedInView: 5,
 			acknowledged: queue + "8-fffe3940e7711e34-1a2d5e1e881", pending: queue + "9-fffea1434b3f477b-1a2d5e1e8ea",
 			generated: "ISYME2WZE5W4T7VHJKJOHH32ST",
+		},
+		{
+			release: "0.7", format: 7, dir: samples07, stalledJobs: []int{1, 4}, beforeSnapshot: 91, retainedInView: 5,
+			acknowledged: queue + "8-fffe9bdeae875f00-1a2e0d43252", pending: queue + "9-fffe0abc701793c7-1a2e0d4328f",
+			generated: "PJL7ALH6HOFLXP5V5AG2DAMTXK",
 		},
 	}
 }

@@ -71,6 +71,15 @@ func TestOnlyANodeThatAloneIsImpairedLeaves(t *testing.T) {
 	}
 }
 
+// These are the two statuses in the heartbeats of tests/migrate/testdata/dab92286.
+func TestReleasedIdleStatus(t *testing.T) {
+	for stored, want := range map[string]bool{"\x00\x00\x01": true, "\x00\x00": false} {
+		if s, ok := parseReachStatus([]byte(stored)); !ok || s.idle != want {
+			t.Errorf("%x yields %+v, %v", stored, s, ok)
+		}
+	}
+}
+
 func FuzzReachStatus(f *testing.F) {
 	f.Add(reachStatus{failing: []uint64{1 << 63}, working: []uint64{1, 2}}.encode())
 	f.Add([]byte{0xff, 0xff, 0x7f})
