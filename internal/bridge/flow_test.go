@@ -158,6 +158,27 @@ func TestStalled(t *testing.T) {
 	}
 }
 
+// The remote broker would otherwise show the bridge's will while the bridge is connected.
+func TestNotificationWaitsForRoom(t *testing.T) {
+	simulate(t, "refused", func(t *testing.T, s *site) {
+		s.a.decide = refusePrefix("1", refuse)
+		s.start("topics=t out 1", "protocolVersion=5", "notificationTopic=state")
+		time.Sleep(time.Minute)
+		s.a.do(func() { s.a.decide = nil })
+		time.Sleep(time.Minute)
+		if got := s.a.received(); len(got) != 1 || got[0] != "1" {
+			t.Errorf("the remote broker got %q", got)
+		}
+	})
+	simulate(t, "closed", func(t *testing.T, s *site) {
+		s.a.decide = refusePrefix("1", hangUp)
+		s.start("topics=t out 1")
+		s.within(time.Minute, "the status names both causes", func() bool {
+			return strings.Contains(fmt.Sprintf("%+v", s.status()), "may be out of space, or may not permit")
+		})
+	})
+}
+
 func refusePrefix(prefix string, how answer) func(*mqtt.Publish) answer {
 	return func(p *mqtt.Publish) answer {
 		if strings.HasPrefix(string(p.Payload), prefix) {

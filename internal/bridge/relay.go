@@ -17,7 +17,7 @@ const (
 	tickInterval = time.Second
 	// primaryInterval is how often a bridge that uses a fallback address tries its first address.
 	primaryInterval = 5 * time.Second
-	// republishInterval is how often a state that this broker has refused is published again.
+	// republishInterval is how often a state that a broker has refused is published again.
 	republishInterval = 5 * time.Second
 	// drainTimeout is how long a shutdown waits for the acknowledgments of messages in flight.
 	drainTimeout = time.Second

@@ -63,6 +63,7 @@ type setup struct {
 	pending       [requestKinds]int  // their number, except for requestMessage
 	lastID        uint16
 	notifications int
+	renotifyAt    time.Time // set while the remote broker has no room for the notification
 	sweep         sweep
 	mustRelease   bool // the current session has exchanges that were abandoned
 	// an earlier connection to this address has removed what other addresses or rules left behind
@@ -178,6 +179,9 @@ func (l *link) notifyRemote() {
 
 func (l *link) repeatNotification() {
 	s := &l.setup
+	if !s.renotifyAt.IsZero() && !l.now.Before(s.renotifyAt) && !s.awaits(requestNotify) {
+		l.notifyRemote()
+	}
 	if !s.awaits(requestNotify) || s.notifications >= maxNotifications {
 		return
 	}
@@ -282,7 +286,7 @@ func (l *link) handleRequestAck(a *mqtt.Ack) bool {
 	if a.Type == mqtt.PUBCOMP {
 		kind = requestRelease
 	}
-	q, requested := l.setup.finish(a.PacketID, kind)
+	_, requested := l.setup.finish(a.PacketID, kind)
 	switch current, w := l.state.sessions.current, &l.setup.sweep; {
 	case !requested && kind == requestRelease && w.active && !l.isSwept(a.PacketID):
 		w.awaited, w.lastSign = w.awaited-1, l.now
@@ -290,10 +294,24 @@ func (l *link) handleRequestAck(a *mqtt.Ack) bool {
 	case kind == requestRelease && current.outgoing[a.PacketID] == exchangeAbandoned:
 		delete(current.outgoing, a.PacketID)
 		l.state.saveNow = true // before the ID is used again
-	case kind == requestNotify && a.Code >= mqtt.UnspecifiedError:
-		l.log.Warn("failed to publish the state of a bridge", "bridge", l.config.Name, "topic", q.subject, "err", a.Code.String())
+	case kind == requestNotify:
+		l.handleNotificationAck(a.Code)
 	}
 	return requested
+}
+
+// handleNotificationAck schedules another attempt if the remote broker has no room. It would
+// otherwise show the bridge's will for as long as the connection lasts.
+func (l *link) handleNotificationAck(code mqtt.ReasonCode) {
+	s := &l.setup
+	if code >= mqtt.UnspecifiedError && s.renotifyAt.IsZero() {
+		l.log.Warn("failed to publish the state of a bridge", "bridge", l.config.Name, "topic", l.config.NotificationTopic,
+			"err", code.String())
+	}
+	s.renotifyAt = time.Time{}
+	if code == mqtt.QuotaExceeded {
+		s.renotifyAt, s.notifications = l.now.Add(republishInterval), 0
+	}
 }
 
 // isEchoable reports whether the bridge's messages on a remote topic match its own subscriptions.
@@ -301,7 +319,8 @@ func (s *setup) isEchoable(name string) bool {
 	return slices.ContainsFunc(s.echoable, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// describeLoss adds the likely cause to the error that ended the connection.
+// describeLoss adds the likely causes to the error that ended the connection. An MQTT 3 broker
+// cannot say why it refuses a request.
 func (l *link) describeLoss(err error) error {
 	var topics []string
 	for _, q := range l.setup.requests {
@@ -311,7 +330,7 @@ func (l *link) describeLoss(err error) error {
 	}
 	slices.Sort(topics)
 	if errors.Is(err, errClosed) && topics != nil {
-		return fmt.Errorf("%w, so it may not permit the topics %q", err, topics)
+		return fmt.Errorf("%w, so it may be out of space, or may not permit the topics %q", err, topics)
 	}
 	return err
 }
