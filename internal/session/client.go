@@ -38,9 +38,7 @@ type Client struct {
 	migrates  bool           // new subscriptions start at the positions from Options.Missed
 	unresumed *store.Session // a stored session that could not be resumed; Closed restores it
 
-	// link.mu guards these fields.
-	will *store.Will
-	gone chan struct{} // created by whenGone
+	gone chan struct{} // created by whenGone; link.mu guards it
 }
 
 func newClient(m *Manager, conn Conn, peer Peer, policy *clientPolicy) *Client {

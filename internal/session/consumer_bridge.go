@@ -109,11 +109,12 @@ func (c *Consumer) Release(ids []uint16) error {
 }
 
 // PublishState publishes a retained QoS 1 message, and waits until it is durable. The session gets
-// the message too if it subscribes to the topic.
+// the message too if it subscribes to the topic. Like the state that the bridge reports to the
+// remote broker, it is accepted on a full disk.
 func (c *Consumer) PublishState(name, payload string) *mqtt.Error {
 	_, fault := c.m.Publish(&store.Message{
 		Topic: name, Payload: []byte(payload), QoS: 1, Retain: c.m.opts.Capabilities.Retain,
-		Publisher: store.NewPublisher(c.id, c.principal),
+		Publisher: store.NewPublisher(c.id, c.principal), Birth: c.m.opts.Capabilities.Retain, WillID: c.origin,
 	})
 	return fault
 }

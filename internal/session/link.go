@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // link holds the state that all parts of a Client share: the connection, the client's identity, the
@@ -46,7 +47,8 @@ type link struct {
 	// otherwise.
 	mu     sync.Mutex
 	ending Ending
-	expiry uint32 // Session Expiry Interval in seconds
+	will   *store.Will // only the reader goroutine changes it, and may read it without mu
+	expiry uint32      // Session Expiry Interval in seconds
 	// The session has ended, but its pending acknowledgments are still sent. See halfclose.go.
 	sendsLastAcks bool
 	// A publish was refused, and the connection is about to be closed. See receiver_full.go.

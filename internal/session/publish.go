@@ -84,6 +84,9 @@ func (in *receiver) accept(p *mqtt.Publish, name string) {
 	if p.HasMessageExpiry {
 		m.Expires = in.env.now() + 1000*int64(p.MessageExpiry)
 	}
+	if m.Retain {
+		in.markBirth(m)
+	}
 	if err := in.env.applyRetainQuota(m); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)
 		e := storeFault(err)

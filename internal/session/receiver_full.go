@@ -12,7 +12,8 @@ import (
 // MQTT 3 can refuse a publish only by closing the connection, and the client repeats that publish
 // right after its next CONNECT. If the client's own backlog has filled the store, it would never
 // get to acknowledge any of it. The connection therefore stays open for a while. The refused
-// publish and all later ones remain unacknowledged, so the client repeats them in order.
+// publish and all later ones remain unacknowledged, so the client repeats them in order. A clean
+// session gets the same time, because the messages that wait for it end with its connection.
 
 const (
 	// maxRefusalDelay limits that time, because a client with steady traffic never catches up.
@@ -23,7 +24,7 @@ const (
 
 // delayRefusalLocked reports whether a publish that has failed with err stays unanswered for now.
 func (in *receiver) delayRefusalLocked(err error) bool {
-	if err == nil || in.version == mqtt.V5 || in.expiry == 0 || !errors.Is(err, store.ErrFull) {
+	if err == nil || in.version == mqtt.V5 || !errors.Is(err, store.ErrFull) {
 		return false
 	}
 	// The first interval always passes, because a group may not have sent its backlog yet.

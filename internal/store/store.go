@@ -126,6 +126,12 @@ type Message struct {
 	WillID   uint64
 
 	Withdrawn bool
+
+	// Birth marks a retained message with which a connection replaces its will, such as "online"
+	// for "offline". It has the will's topic and about its size, and WillID identifies the
+	// connection. Like the will, it is accepted on a full disk and beyond its user's share, but
+	// only within a fair.Allowance. It must pass RoomToRetain, and the mark is not stored.
+	Birth bool
 }
 
 // IsClientWill reports whether m is the will of a client. Delayed messages and disconnect events
@@ -285,6 +291,7 @@ type Retained interface {
 	// RoomToRetain checks whether there is room to retain m, which has Retain set. If it returns an
 	// error, m should be appended without Retain. The error is ErrQuota if there are too many
 	// retained messages, or ErrFull if the disk is full. Deleting a retained message needs no room.
+	// It clears m.Birth if m has to be treated like any other message.
 	RoomToRetain(m *Message) error
 	// MayHaveRetained reports whether any retained message may exist. It is false only if none is
 	// stored and this node is not writing one. A retained message that another node is still

@@ -73,6 +73,8 @@ func (s *Store) classOfMessage(m *store.Message) space.Class {
 	switch {
 	case m.Will:
 		return space.Favored
+	case m.Birth && len(m.Payload) > 0:
+		return space.Birth
 	case !m.Retain || len(m.Payload) > 0:
 		return space.Ordinary
 	}

@@ -44,7 +44,8 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	for ; n < len(messages); n++ {
 		m := &messages[n]
 		bound := recordSize(m)
-		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || (m.QoS == 0 && m.Retain) || store.IsReservedTopic(m.Topic) {
+		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || m.Birth || (m.QoS == 0 && m.Retain) ||
+			store.IsReservedTopic(m.Topic) {
 			break
 		}
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))
@@ -147,7 +148,7 @@ func (s *Store) preparePut(f *messageLayout, m *store.Message) {
 func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
 	n := int(f.h.size())
 	var c charge
-	if f.h.kind == kindMessage { // any other is imported, or has passed awaitRoomToRetain
+	if f.h.kind == kindMessage && !m.Birth { // any other is imported, or has passed RoomToRetain
 		c = s.chargeFor(m)
 	}
 	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n), &c)

@@ -201,8 +201,8 @@ func (s *Store) compareRetained(c *charge) error {
 	})
 }
 
-// awaitRoomToRetain waits until a QoS 0 message can be retained, or returns store.ErrFull. Its
-// share is checked before the append, because it is delivered either way.
+// awaitRoomToRetain waits until m can be retained as an ordinary message, or returns store.ErrFull.
+// A QoS 0 message is checked before the append, because it is delivered either way.
 func (s *Store) awaitRoomToRetain(m *store.Message) error {
 	c, r := s.chargeFor(m), space.Request{Class: space.Ordinary, Bytes: recordSize(m), View: recordSize(m)}
 	var err error

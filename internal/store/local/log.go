@@ -31,6 +31,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -113,6 +114,8 @@ type Store struct {
 	tasks     sync.WaitGroup // all background goroutines
 	closeOnce sync.Once
 	closeErr  error // set by closeOnce
+
+	births fair.Allowance // see birth.go
 }
 
 var (

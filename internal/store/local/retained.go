@@ -31,12 +31,13 @@ func retainedCountKey(first string) []byte { return append([]byte{keyRetainedCou
 // RoomToRetain implements store.Retained. Without IsolateUsers, the limits can be exceeded by the
 // messages that are in flight.
 func (s *Store) RoomToRetain(m *store.Message) error {
+	m.Birth = m.Birth && s.admitsBirth(m)
 	switch {
 	case len(m.Payload) == 0:
 		return nil
 	// For QoS 1 and 2, a full disk makes the whole publish fail instead. A will or a delayed
 	// message is then tried again.
-	case m.QoS == 0 && !m.Will:
+	case m.QoS == 0 && !m.Will && !m.Birth:
 		if err := s.awaitRoomToRetain(m); err != nil {
 			return err
 		}
@@ -59,7 +60,8 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 
 func quotaItem(m *store.Message) retaindb.Item {
 	// Most messages get their Client only after the check.
-	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: recordSize(m) - int64(len(m.Client))}
+	size := recordSize(m) - int64(len(m.Client))
+	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: size, Status: retaindb.StatusOf(m)}
 }
 
 // describeRetained implements retaindb.Quota.Describe.

@@ -33,6 +33,7 @@ type Quota struct {
 	mu       sync.Mutex
 	scopes   map[uint64]*scope // written with both locks held
 	inFlight reservations
+	statuses fair.Allowance // see quota_status.go
 }
 
 // Item is a retained message as the Quota sees it.
@@ -40,6 +41,8 @@ type Item struct {
 	Topic string
 	User  string // see store.Publisher.Holder
 	Size  int64  // an estimate of the stored size, which is equal for equal messages
+
+	Status Status
 }
 
 const resource = "the retained messages"
@@ -73,10 +76,8 @@ func (q *Quota) leastRoom() amount {
 	return amount{fair.Room(q.Topics/2, q.Topics/2), fair.Room(q.Bytes/2, q.Bytes/2)}
 }
 
-// Admit checks whether a message may be retained, replacing any existing one. It returns
-// store.ErrQuota if the message does not fit, or the error from reading the database. A message
-// that is no larger than the one it replaces always fits.
-func (q *Quota) Admit(it Item) error {
+// admitWithinLimits is Admit without the exception for status messages.
+func (q *Quota) admitWithinLimits(it Item) error {
 	// Read first, so that a message that reaches the view meanwhile is not missed.
 	q.mu.Lock()
 	inFlight := q.inFlight.total
@@ -120,7 +121,7 @@ func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	defer done.Close() //nolint:errcheck // cannot fail
 
 	var old Item
-	if q.isolates(it) {
+	if q.isolates(it) || it.Status.content > 0 {
 		old, err = q.Describe(q.DB, value)
 	}
 	return amount{0, it.Size - old.Size}, int64(len(value)), err

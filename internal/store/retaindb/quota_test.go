@@ -84,7 +84,7 @@ func TestQuotaFollowsTheRule(t *testing.T) {
 		r, v := rand.New(rand.NewPCG(seed, 0)), newQuotaView(t, 6, 9000)
 		for range 2000 {
 			first := fmt.Sprint(r.IntN(maxScopes + 8))
-			it := Item{fmt.Sprint(first, "/", r.IntN(8)), string("aaaaaab"[r.IntN(7)]), 10 * r.Int64N(10)}
+			it := Item{Topic: fmt.Sprint(first, "/", r.IntN(8)), User: string("aaaaaab"[r.IntN(7)]), Size: 10 * r.Int64N(10)}
 			old, exists := v.items[it.Topic]
 			want := it.Size-old.Size <= fair.Room(v.sum("", it.User).bytes, v.Bytes-v.sum("", "").bytes) &&
 				(exists || fair.Room(v.sum(first, it.User).topics, v.Topics-v.sum(first, "").topics) > 0)
@@ -105,10 +105,11 @@ func TestQuotaForgetsUnwrittenMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newQuotaView(t, 10, 1000)
 		for i := range 8 {
-			testutil.Must(t, v.admit(Item{fmt.Sprint("t/", i), "a", 1}))
+			testutil.Must(t, v.admit(Item{Topic: fmt.Sprint("t/", i), User: "a", Size: 1}))
 		}
-		testutil.Must(t, v.admit(Item{"t/0", "a", 1})) // it replaces a message in flight
-		if err := v.admit(Item{"t/8", "a", 1}); !errors.Is(err, fair.ErrShare) || !v.IsWindowFull("a") || v.IsWindowFull("b") {
+		testutil.Must(t, v.admit(Item{Topic: "t/0", User: "a", Size: 1})) // replaces one in flight
+		err := v.admit(Item{Topic: "t/8", User: "a", Size: 1})
+		if !errors.Is(err, fair.ErrShare) || !v.IsWindowFull("a") || v.IsWindowFull("b") {
 			t.Fatalf("got %v, and in flight: %+v", err, v.inFlight)
 		}
 
@@ -116,6 +117,34 @@ func TestQuotaForgetsUnwrittenMessages(t *testing.T) {
 		if v.IsWindowFull("a") {
 			t.Error("the window is still full")
 		}
-		testutil.Must(t, v.admit(Item{"t/8", "a", 1}))
+		testutil.Must(t, v.admit(Item{Topic: "t/8", User: "a", Size: 1}))
 	})
+}
+
+// A loop that makes its status a little larger each time ends at the allowance or at the ceiling.
+func TestQuotaBoundsStatusMessages(t *testing.T) {
+	const limit = 10_000
+	for from, to := range map[int64]int64{limit: limit + limit/statusParts, statusCeiling*limit - 70: statusCeiling * limit} {
+		v := newQuotaView(t, 10, limit)
+		for it := (Item{Topic: "t/a", User: "a", Size: from}); it.Size == from || v.admit(it) == nil; {
+			v.write(it)
+			it.Size, it.Status = it.Size+50, Status{rand.Uint64(), it.Size}
+		}
+		if used := v.sum("", "").bytes; used == from || used > to {
+			t.Errorf("%d bytes have grown to %d", from, used)
+		}
+	}
+}
+
+func TestQuotaOfNewStatusTopics(t *testing.T) {
+	v := newQuotaView(t, 10, 10_000)
+	v.IsolateUsers = false
+	v.write(Item{Topic: "t/a", User: "a", Size: v.Bytes - 30})
+	birth := Item{Topic: "t/b", User: "b", Size: 100, Status: Status{1, 80}}
+	testutil.Must(t, v.admit(birth))
+	v.write(birth)
+	birth.Topic = "t/c"
+	if v.admit(birth) == nil {
+		t.Error("a new topic was admitted beyond the limit")
+	}
 }

@@ -46,7 +46,8 @@ func (v *View) initQuota() {
 }
 
 func quotaItem(m *store.Message) retaindb.Item {
-	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: int64(len(m.Payload) + len(m.Topic) + len(m.Forward))}
+	size := int64(len(m.Payload) + len(m.Topic) + len(m.Forward))
+	return retaindb.Item{Topic: m.Topic, User: m.Publisher.Holder(), Size: size, Status: retaindb.StatusOf(m)}
 }
 
 func (e *entry) quotaItem(r pebble.Reader) (retaindb.Item, error) {

@@ -17,6 +17,8 @@ const (
 	Compaction
 	// Copy is the reclaimer's copy of pending messages, which frees more space than it takes.
 	Copy
+	// Birth writes replace a will with the message that shows its device as online; see birth.go.
+	Birth
 	// Draining writes resume a session, start a QoS 2 delivery or delete a retained message.
 	Draining
 	// Concluding writes are never refused. They record acknowledgments, progress and deletions, and
@@ -131,6 +133,8 @@ type State struct {
 	// Favored writes stop when the spare space falls to favoredFloor. favoredBytes is how much of
 	// their share the store itself has used since the floor was set.
 	favoredFloor, favoredBytes int64
+	// birthBytes is how much Birth writes have taken from their last source since then.
+	birthBytes int64
 	// Draining leaves obsolete records at the end of the log. When they have brought the spare
 	// space down to recheckAt, the next attempt deletes them at any cost.
 	recheckAt int64
@@ -172,6 +176,8 @@ func Admit(u Usage, st State, r Request) (Verdict, State) {
 	}
 
 	switch {
+	case r.Class == Birth:
+		return st.admitBirth(u, n)
 	case withinShare:
 		st.favoredBytes += n
 		return Go, st

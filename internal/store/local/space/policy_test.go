@@ -152,3 +152,24 @@ func TestPick(t *testing.T) {
 		}
 	}
 }
+
+// However many birth messages stay on the disk, they leave room for wills and for draining.
+func TestBirthsLeaveRoom(t *testing.T) {
+	const reserve = 8 << 20
+	for _, free := range []int64{reserve, reserve * 5 / 8, reserve / 8} {
+		u := Usage{Sizes: Sizes{Reserve: reserve}, Free: free}
+		st, _ := initialState().end(u, Attempt{Step: Exhausted, Effort: LastResort})
+		st.recheckAt = -unlimited
+		forWills := u.Spare() - Favored.floor(u, st, 0)
+		for r := (Request{Class: Birth, Bytes: 200}); ; u.Free -= r.Bytes {
+			var verdict Verdict
+			verdict, st = Admit(u, st, r)
+			if verdict != Go {
+				break
+			}
+		}
+		if left := u.Spare() - Favored.floor(u, st, 0); free-u.Free < free/10 || left < forWills/4 {
+			t.Errorf("births took %d of %d bytes, and left wills %d of %d", free-u.Free, free, left, forWills)
+		}
+	}
+}

@@ -225,11 +225,11 @@ func (st State) withFavoredFloor(u Usage, a Attempt, spare, limit int64) State {
 	switch {
 	case spare >= limit: // Messages fit, so the whole share is available again.
 		st.favoredFloor = usualFloor
-		st.favoredBytes = 0
+		st.favoredBytes, st.birthBytes = 0, 0
 	case a.Step == Exhausted && st.hasLostFavoredShare(spare):
 		// The favored writes get half of the rest, so the floor is the other half.
 		st.favoredFloor = favoredShare(spare)
-		st.favoredBytes = 0
+		st.favoredBytes, st.birthBytes = 0, 0
 	}
 	return st
 }
