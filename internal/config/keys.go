@@ -188,9 +188,10 @@ func quotaKeys() []Key {
 				"auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, "+
 				"because a whole fleet shares that user."),
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
-			"Number of consecutive authentication failures after which an address is throttled. "+
-				"Until an attempt succeeds, only ten attempts per second are checked, "+
-				"and the rest are refused with 0x9F. 0 means no limit."),
+			"Number of consecutive authentication failures from an address after which "+
+				"the user names that have failed there are throttled. "+
+				"Only ten of their attempts per second are checked, and the rest are refused with 0x9F. "+
+				"If this many different names have failed, the whole address is throttled. 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
 			"Maximum number of times per minute that a client ID may connect to one node. "+
 				"A client ID that exceeds it is banned for flappingBanTime. 0 disables automatic bans."),

@@ -79,7 +79,7 @@ func (li *login) auth(h mqtt.Header, body []byte) error {
 		fault = &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the client reauthenticated as a different user"}
 	}
 	if fault != nil {
-		return li.countAuthResult(fault)
+		return li.countAuthResult(li.principal, fault)
 	}
 	li.sendAuth(mqtt.Success, answer)
 	return nil

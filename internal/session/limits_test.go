@@ -48,7 +48,7 @@ func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 }
 
 // After too many consecutive failures, the next attempt is refused even with the right password. An
-// earlier success resets the count.
+// earlier success resets the count, and other users at the address are not affected.
 func TestFailedLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, func(b *broker) { b.auth = byPassword{}; b.limits.FailedLogins = 3 })
@@ -68,6 +68,26 @@ func TestFailedLogins(t *testing.T) {
 		}
 		if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {
 			t.Errorf("the right password got CONNACK %v", ack.Code)
+		}
+		b.connect(mqtt.V5, "b", withPassword("right"), func(p *mqtt.Connect) { p.Username = []byte("neighbor") })
+	})
+}
+
+// A SCRAM client needs no user name in its CONNECT, so the name in its first message counts.
+func TestFailedScramLogins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, scramUsers(t), func(b *broker) { b.limits.FailedLogins = 3 })
+		for range 4 {
+			b.scramConnect("deleted", "stale")
+		}
+		_, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) {
+			p.HasAuthMethod, p.AuthMethod, p.AuthData = true, []byte(auth.ScramSHA256), []byte("n,,n=deleted,r=nonce")
+		})
+		if ack.Code != mqtt.ConnectionRateExceeded {
+			t.Errorf("the stale device got CONNACK %v", ack.Code)
+		}
+		if _, ack := b.scramConnect("bob", "s3cret"); ack.Code != mqtt.Success {
+			t.Errorf("another user got CONNACK %v", ack.Code)
 		}
 	})
 }

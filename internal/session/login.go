@@ -141,14 +141,26 @@ func (li *login) endLogin(why *mqtt.Error) {
 	}
 }
 
+// claimedName returns the user name under which the failures of a CONNECT are counted.
+func (li *login) claimedName(p *mqtt.Connect) string {
+	switch {
+	case p.HasAuthMethod:
+		return auth.ScramName(p.AuthData)
+	case len(p.Username) > 0:
+		return string(p.Username)
+	}
+	r := auth.Request{TLS: li.peer.TLS, ProxyCommonName: li.peer.ProxyCommonName}
+	return r.CommonName()
+}
+
 // countAuthResult applies the rate limits to the result of an authentication, which succeeded if
 // fault is nil. A non-nil result refuses the client.
-func (li *login) countAuthResult(fault *mqtt.Error) *mqtt.Error {
+func (li *login) countAuthResult(claimed string, fault *mqtt.Error) *mqtt.Error {
 	if fault == nil {
-		return li.env.connections.Authenticated(li.limitKey(), li.env.opts.Now())
+		return li.env.connections.Authenticated(li.limitKey(), claimed, li.env.opts.Now())
 	}
 	if refusal(fault.Code) == RefusedLogin && fault.Code != mqtt.Banned {
-		li.env.connections.Failed(li.peer.Addr, li.env.opts.Now())
+		li.env.connections.Failed(li.peer.Addr, claimed, li.env.opts.Now())
 	}
 	return fault
 }

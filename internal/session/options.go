@@ -175,8 +175,8 @@ type Limits struct {
 	SessionExpiry time.Duration
 	KeepAlive     time.Duration // maximum keep-alive interval [unlimited]
 	Address, User limit.Quota   // quotas per address and per authenticated user [unlimited]
-	// consecutive authentication failures after which an address is limited to ten attempts per
-	// second [unlimited]
+	// consecutive authentication failures from an address after which attempts are throttled
+	// [unlimited]
 	FailedLogins int
 	// how many of the messages that arrived while a session was offline are delivered [unlimited]
 	QueuedMessages int

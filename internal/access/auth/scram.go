@@ -79,6 +79,16 @@ func (h *hash) credentials() scram.StoredCredentials {
 	}
 }
 
+// ScramName returns the unverified user name in a client's first SCRAM message, such as
+// "n,,n=ann,r=nonce", or "" if it has none.
+func ScramName(first []byte) string {
+	fields := strings.SplitN(string(first), ",", 4)
+	if len(fields) < 4 {
+		return ""
+	}
+	return strings.TrimPrefix(fields[2], "n=")
+}
+
 // Begin implements Exchanger.
 func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 	return beginScram(method, r, f.nonce, f)

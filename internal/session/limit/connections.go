@@ -3,6 +3,7 @@
 package limit
 
 import (
+	"hash/maphash"
 	"maps"
 	"net/netip"
 	"sync"
@@ -21,14 +22,10 @@ const (
 	// connectBurst is the period over which the connect rate is averaged. It is long enough to let
 	// a whole fleet behind one address reconnect at once.
 	connectBurst = 100 * time.Second
-	// failedPause is the minimum interval between attempts from an address with too many failures.
-	// A device with a wrong password tries about three times per second, so other devices behind
-	// the same address can still connect.
-	failedPause = 100 * time.Millisecond
 	// idleAfter is how long an address or user without connections is remembered.
 	idleAfter = 2 * connectBurst
-	// maxTracked limits the number of tracked addresses, and separately of users. At the limit,
-	// idle entries are evicted early.
+	// maxTracked limits the number of tracked addresses, and separately of users and of failed
+	// logins. At the limit, idle entries are evicted early.
 	maxTracked = 100_000
 )
 
@@ -36,8 +33,8 @@ const (
 // non-nil error is the reason for refusing the CONNECT.
 type Connections struct {
 	Address, User Quota
-	// MaxFailures is the number of consecutive authentication failures after which an address is
-	// throttled. Zero means no limit.
+	// MaxFailures is the number of consecutive authentication failures after which attempts are
+	// throttled; see failures.go. Zero means no limit.
 	MaxFailures int
 	// IsolateUsers limits each user to its share of a Pool.
 	IsolateUsers bool
@@ -46,6 +43,10 @@ type Connections struct {
 	addresses map[netip.Addr]*usage
 	users     map[string]*usage
 	pruned    time.Time
+
+	logins  map[loginKey]*usage // only names that have failed
+	seed    maphash.Seed
+	streaks uint64 // the last value of failures.streak
 }
 
 // Client identifies a connection. User is empty for an anonymous client.
@@ -64,9 +65,8 @@ type usage struct {
 	connections int
 	seen        time.Time
 	// the time by which the CONNECTs so far would have been spread out at the allowed rate
-	due         time.Time
-	failures    int       // consecutive authentication failures
-	nextAttempt time.Time // the earliest next attempt after too many failures
+	due    time.Time
+	failed failures
 }
 
 // network returns the address that a client is counted under. For IPv6 this is its /64 network,
@@ -113,7 +113,7 @@ func evictIdle[K comparable](all map[K]*usage) {
 	}
 }
 
-// Prune deletes idle addresses and users. It scans them rarely, so it is cheap to call often.
+// Prune deletes idle entries. It scans them rarely, so it is cheap to call often.
 func (g *Connections) Prune(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -123,6 +123,7 @@ func (g *Connections) Prune(now time.Time) {
 	g.pruned = now
 	maps.DeleteFunc(g.addresses, func(_ netip.Addr, u *usage) bool { return u.idle(now) })
 	maps.DeleteFunc(g.users, func(_ string, u *usage) bool { return u.idle(now) })
+	maps.DeleteFunc(g.logins, func(_ loginKey, u *usage) bool { return u.idle(now) })
 }
 
 func (u *usage) idle(now time.Time) bool { return u.connections == 0 && now.Sub(u.seen) > idleAfter }
@@ -148,22 +149,18 @@ func (u *usage) allowConnect(now time.Time, rate int) bool {
 // limit of 0 means no limit.
 func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
 
-// Attempt counts a CONNECT from addr before it is authenticated.
-func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
+// Attempt counts a CONNECT from addr before it is authenticated. claimed is its user name.
+func (g *Connections) Attempt(addr netip.AddrPort, claimed string, now time.Time) *mqtt.Error {
 	if g.Address.ConnectRate == 0 && g.MaxFailures == 0 {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	u := track(&g.addresses, network(addr), now)
-	if g.MaxFailures != 0 && u.failures >= g.MaxFailures {
-		if now.Before(u.nextAttempt) {
-			return &mqtt.Error{
-				Code: mqtt.ConnectionRateExceeded, Reason: "too many failed authentication attempts from this address",
-				LogFields: []any{"limit", g.MaxFailures, "key", "maxFailedLogins"},
-			}
+	if g.MaxFailures != 0 {
+		if fault := g.throttleLocked(&u.failed, g.loginKeyLocked(addr, claimed), now); fault != nil {
+			return fault
 		}
-		u.nextAttempt = now.Add(failedPause)
 	}
 	if !u.allowConnect(now, g.Address.ConnectRate) {
 		return &mqtt.Error{
@@ -174,19 +171,9 @@ func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
 	return nil
 }
 
-// Failed counts an authentication failure.
-func (g *Connections) Failed(addr netip.AddrPort, now time.Time) {
-	if g.MaxFailures == 0 {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	track(&g.addresses, network(addr), now).failures++
-}
-
 // Authenticated counts a CONNECT against the rate limit of the client's user, and resets the
-// failure count of the client's address.
-func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
+// failures of its address and of the name that it has claimed.
+func (g *Connections) Authenticated(c Client, claimed string, now time.Time) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !track(&g.users, c.User, now).allowConnect(now, rate) {
@@ -195,9 +182,7 @@ func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
 			LogFields: []any{"limit", rate, "key", "maxConnectRatePerUser"},
 		}
 	}
-	if u := g.addresses[network(c.Addr)]; u != nil {
-		u.failures = 0
-	}
+	g.clearFailuresLocked(c.Addr, claimed)
 	return nil
 }
 
