@@ -152,7 +152,7 @@ func TestGoneOverOtherTransports(t *testing.T) {
 	ca := newAuthority(t)
 	for kind, options := range map[Kind]client.Options{TLS: {TLS: ca.client(nil, 0)}, WS: {WebSocket: "/mqtt"}, QUIC: {}} {
 		open, closed := make(chan bool, 1), make(chan bool, 1)
-		h := start(t, Options{}, func(r *recorder) {
+		h := start(t, Options{ConnectTimeout: time.Hour}, func(r *recorder) {
 			r.packet = func(r *recorder, _ mqtt.Header, _ []byte) bool {
 				open <- !r.conn.Gone()
 				closed <- testutil.Within(testutil.Timeout, r.conn.Gone)

@@ -134,9 +134,9 @@ func fleetPasswords(t *testing.T, devices, iterations int) string {
 	return "passwordFile=" + file
 }
 
-// On every transport, a client that does not get its turn to hash a password gets no CONNACK.
+// On every transport, a client that misses its turn, in the lane or for a hash, gets no CONNACK.
 func TestPasswordQueueRefusesNobody(t *testing.T) {
-	const devices, iterations = 40, 500_000 // several seconds of work
+	const devices, iterations = 200, 500_000 // more than the lane admits
 	t.Setenv("GOMAXPROCS", "2")
 	b := broker.StartSecure(t, broker.Options{Kind: broker.Rocketmqtt, NoRace: true, Set: []string{
 		"bindAddress=127.0.0.1", "connectTimeout=1s", fleetPasswords(t, devices, iterations),

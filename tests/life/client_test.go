@@ -36,7 +36,7 @@ func (p *process) connect(id string, options ...mqtttest.Option) *client {
 func (p *process) tryConnect(id string, options ...mqtttest.Option) (c *client, err error) {
 	testutil.Within(testutil.Timeout, func() bool {
 		c, err = p.connectOnce(id, options...)
-		return !mqtttest.IsRefused(err, mqtt.ServerUnavailable)
+		return !mqtttest.IsTemporary(err)
 	})
 	return c, err
 }

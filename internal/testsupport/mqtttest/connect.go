@@ -63,6 +63,10 @@ func IsClosed(err error) bool {
 		errors.Is(err, io.ErrClosedPipe) // from setting a deadline on a pipe that the broker closed
 }
 
+// IsTemporary reports whether a CONNECT has failed because the store is unavailable, or because it
+// did not get its turn.
+func IsTemporary(err error) bool { return IsRefused(err, mqtt.ServerUnavailable) || IsClosed(err) }
+
 // DialConn opens a TCP connection, and sends nothing. The caller closes the connection.
 func DialConn(addr string, v mqtt.Version) (*wire.Conn, error) {
 	const timeout = 5 * time.Second // short, so that a client of a paused node can try another one
@@ -88,11 +92,11 @@ func Open(addr string, p *mqtt.Connect) (*wire.Conn, *mqtt.Connack, error) {
 }
 
 // OpenRetrying is like Open, but suits a node that may be waiting for RocketMQ. Like a real device,
-// it retries while the broker responds with "server unavailable".
+// it retries while IsTemporary holds.
 func OpenRetrying(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
 	testutil.Within(testutil.Timeout, func() bool {
 		conn, ack, err = Open(addr, p)
-		return !IsRefused(err, mqtt.ServerUnavailable)
+		return !IsTemporary(err)
 	})
 	return conn, ack, err
 }
