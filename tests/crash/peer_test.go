@@ -77,13 +77,18 @@ func (p *peer) connect(h sessionMode) (l *link, present belief, err error) {
 				l.close()
 			}
 			return l, present, err
-		// RocketMQ is slow
-		case mqtttest.IsRefused(err, mqtt.ServerUnavailable) && time.Since(began) < responseTimeout:
+		case p.tr.maySignalSlowStore(err) && time.Since(began) < responseTimeout:
 			time.Sleep(retryInterval) // back off, as a device would
 		case p.tr.stayedUp(epoch) || malformed(err):
 			return nil, no, p.failure("cannot connect although the broker is up: %v", err)
 		}
 	}
+}
+
+// maySignalSlowStore reports whether a CONNECT may have failed because RocketMQ is slow. A node
+// that lags behind its session log closes the connection instead of refusing it.
+func (tr *trial) maySignalSlowStore(err error) bool {
+	return mqtttest.IsRefused(err, mqtt.ServerUnavailable) || (tr.onRocketMQ && mqtttest.IsClosed(err))
 }
 
 func (p *peer) attempt(h sessionMode, epoch int64) (*link, *mqtt.Connack, error) {

@@ -34,6 +34,8 @@ type trial struct {
 	moments moments
 	streams []*stream // indexed by stream.index
 
+	onRocketMQ bool
+
 	epoch atomic.Int64 // odd while the broker is stopping or down
 	mu    sync.Mutex
 	up    chan struct{} // closed and replaced each time the broker has restarted
@@ -44,7 +46,7 @@ func newTrial(t *testing.T, on broker.Options, set ...string) *trial {
 	tr := &trial{began: time.Now(), up: make(chan struct{}), level: "crash-" + strconv.FormatUint(rand.Uint64(), 36)}
 	// go test -artifacts keeps the directory
 	on.Kind, on.Set, on.Dir = broker.Rocketmqtt, set, t.ArtifactDir()
-	tr.b = broker.Start(t, on)
+	tr.b, tr.onRocketMQ = broker.Start(t, on), on.Cluster != nil || on.Namesrv != ""
 	tr.ctx, tr.fail = context.WithCancelCause(context.Background())
 	t.Cleanup(func() {
 		tr.fail(nil)
