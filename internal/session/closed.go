@@ -33,6 +33,7 @@ func (c *Client) Closed(reason string) {
 	c.out.qos2.awaitRecords()
 	c.unroute()
 	willAt, inGrace := c.willAtEnd()
+	c.settleWithdrawnWill()
 	c.changeMu.Lock()
 	defer c.changeMu.Unlock()
 	if c.unresumed == nil {

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"sync"
@@ -23,7 +24,13 @@ type cluster struct {
 	store store.Store
 	nodes []*process
 
-	ordered []string // Options.OrderedGroups of the next node
+	ordered []string      // Options.OrderedGroups of the next node
+	grace   time.Duration // willGrace of the next node; if 0, only a shutdown gives clusterGrace
+	// tickEvery replaces tickInterval, for tests that let many seconds pass. It must be set before
+	// the first node starts.
+	tickEvery time.Duration
+	// logAhead is how far the clock of the session log is ahead of the nodes. Likewise.
+	logAhead time.Duration
 
 	mu   sync.Mutex
 	more sync.Cond
@@ -53,7 +60,7 @@ type process struct {
 func newCluster(t *testing.T, processes int) *cluster {
 	t.Helper()
 	testutil.RequireFakeClock(t)
-	c := &cluster{t: t}
+	c := &cluster{t: t, tickEvery: tickInterval}
 	c.more.L = &c.mu
 	st, err := local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1})
 	if err != nil {
@@ -87,8 +94,8 @@ func (c *cluster) start() {
 	p := &process{Store: c.store, cluster: c}
 	var err error
 	p.log, err = sessionlog.Open(sessionlog.Options{
-		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p},
-		Timers: sessionlog.Timers{HeartbeatInterval: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
+		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p}, Clock: time.Now,
+		Timers: sessionlog.Timers{HeartbeatInterval: 200 * time.Millisecond, FenceAfter: 2 * time.Second, WillGrace: c.grace},
 		Taken:  func(client string) { p.events.OwnerChanged(client) },
 		Shared: func(filter string) { p.events.GroupChanged(filter) },
 	})
@@ -98,8 +105,8 @@ func (c *cluster) start() {
 	p.broker = &broker{t: c.t, clock: newClock(), auth: everybody{}}
 	p.m, err = New(Options{
 		Store: p, Router: router.New(), Auth: everybody{}, Log: slog.New(slog.DiscardHandler),
-		Limits:       Limits{ProgressInterval: tickInterval},
-		Capabilities: Capabilities{Will: true}, WillGrace: clusterGrace, OrderedGroups: c.ordered,
+		Limits:       Limits{ProgressInterval: c.tickEvery},
+		Capabilities: Capabilities{Will: true}, WillGrace: cmp.Or(c.grace, clusterGrace), OrderedGroups: c.ordered,
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -168,7 +175,8 @@ func (r recordsOf) Append(q int, record []byte) {
 	if p.paused {
 		return
 	}
-	c.log[q] = append(c.log[q], sessionlog.Entry{Offset: int64(len(c.log[q])), Time: time.Now().UnixMilli(), Data: record})
+	stored := time.Now().Add(c.logAhead)
+	c.log[q] = append(c.log[q], sessionlog.Entry{Offset: int64(len(c.log[q])), Time: stored.UnixMilli(), Data: record})
 	c.more.Broadcast()
 }
 
@@ -193,7 +201,7 @@ func (p *process) read(q int) {
 }
 
 func (p *process) tick() {
-	t := time.NewTicker(5 * time.Millisecond)
+	t := time.NewTicker(p.cluster.tickEvery / 2)
 	defer t.Stop()
 	for range t.C {
 		if p.isDead() {
@@ -263,6 +271,19 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 // PendingWills implements store.Store.
 func (p *process) PendingWills(now time.Time, from string, max int) ([]store.PendingWill, string, error) {
 	return p.log.PendingWills(now, from, max)
+}
+
+// EachWillDue implements store.Store.
+func (p *process) EachWillDue(by time.Time, f func(string, int64)) error {
+	return p.log.EachWillDue(by, f)
+}
+
+// HeldWill implements store.Store.
+func (p *process) HeldWill(client string) (*store.HeldWill, error) { return p.log.HeldWill(client) }
+
+// WithdrawHeldWill implements store.Store.
+func (p *process) WithdrawHeldWill(client string, id uint64) (bool, error) {
+	return p.log.WithdrawHeldWill(client, id)
 }
 
 // EarlierWills implements store.Store.

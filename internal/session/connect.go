@@ -67,6 +67,7 @@ func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 		c.refuseLocked(fault)
 		return false
 	}
+	c.awaitWithdrawal()
 	return c.isLive()
 }
 
@@ -164,6 +165,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	other := c.findPredecessor()
+	takesOver := other != nil && !other.hasEnded()
 	if fault := c.checkBeforeTakeover(p, other); fault != nil {
 		return fault
 	}
@@ -184,7 +186,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
-	return c.openSession(p, other != nil)
+	return c.openSession(p, takesOver)
 }
 
 // openSession is the part of beginSession in which the client holds its ID on this node. tookOver
@@ -231,6 +233,9 @@ func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 		return fault
 	}
 
+	if w != nil && !tookOver && early == nil && old == nil {
+		c.noteUnknownID()
+	}
 	connectedAt := c.storeEventWill()
 	if c.accept(p, old, w) {
 		c.emitConnected(p.CleanStart, old != nil, connectedAt)

@@ -56,9 +56,10 @@ type link struct {
 	connackState     connackState
 	storeHadTime     bool   // see storeTimedOutLocked
 	otherAcks        uint16 // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
-	// These belong to login, but fit into padding here. mu guards neither.
-	listed   bool  // auth.Identity.Listed
-	listedAt int32 // 1-based position in listedClients, or 0; guarded by its mutex
+	// These fit into padding here. listed and listedAt belong to login, and mu guards neither.
+	listed   bool        // auth.Identity.Listed
+	asReturn returnState // belongs to will_return.go, and is guarded by mu
+	listedAt int32       // 1-based position in listedClients, or 0; guarded by its mutex
 
 	scratch []byte       // buffer for encoding packets
 	output  *outputBatch // nil outside a run of packets; see batch_output.go

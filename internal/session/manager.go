@@ -23,6 +23,7 @@ type Manager struct {
 	rechecks       rechecks
 	consumers      consumers
 	eventWills     *eventWills
+	withdrawn      withdrawnWills
 	reauthorizeNow chan struct{} // see ReauthorizeNow
 
 	// Locks are taken in this order:

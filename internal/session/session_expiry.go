@@ -77,14 +77,10 @@ const maxConcurrentRemovals = 64
 // from connecting to this node until f returns. It does nothing if the client is connected here or
 // has no session.
 func (m *Manager) withOfflineSession(id string, f func(*store.Session)) {
-	c := newPlaceholder(m, id)
-	m.mu.Lock()
-	if m.closing || m.clients[id] != nil {
-		m.mu.Unlock()
+	c := m.holdOfflineID(id)
+	if c == nil {
 		return
 	}
-	m.clients[id] = c
-	m.mu.Unlock()
 	defer m.forget(c)
 	old, err := m.opts.Store.Load(id)
 	if err != nil {
@@ -93,6 +89,19 @@ func (m *Manager) withOfflineSession(id string, f func(*store.Session)) {
 	if err == nil && old != nil {
 		f(old)
 	}
+}
+
+// holdOfflineID keeps a client from connecting to this node until the result is passed to forget.
+// It returns nil if the client ID is in use here, or the node is shutting down.
+func (m *Manager) holdOfflineID(id string) *Client {
+	c := newPlaceholder(m, id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closing || m.clients[id] != nil {
+		return nil
+	}
+	m.clients[id] = c
+	return c
 }
 
 // remove deletes the session of an offline client. If the session still has a will, the will

@@ -61,6 +61,7 @@ func New(opts Options) (*Manager, error) {
 	if opts.Capabilities.Will {
 		// Wills have their own goroutine, because they may wait for a broker that does not answer.
 		m.stopped.Go(func() {
+			m.watchHeldWills()
 			page := ""
 			m.everyInterval(func() { page = m.wills.PublishDue(page, m.stop) })
 		})

@@ -356,7 +356,8 @@ type Change struct {
 	Value        []byte
 
 	// Revision, unless it is 0, makes a clustered store reject the change with ErrTakenOver if
-	// Sessions.Revision has another value at the change's place in the log. It is not stored.
+	// Sessions.Revision has another value at the change's place in the log, or the client is
+	// connected. It is not stored.
 	Revision uint64
 	// WaitUntil, if not nil, is called by Sessions.Connect if it has to wait for other CONNECTs,
 	// and returns when to give up with ErrNoTurn. It is not stored.

@@ -379,6 +379,7 @@ const (
 type Store interface {
 	Log
 	Sessions
+	HeldWills
 	Shares
 	Retained
 	Delays

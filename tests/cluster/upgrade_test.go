@@ -137,3 +137,28 @@ func TestDirectUpgrade(t *testing.T) {
 	c.drain()
 	c.report()
 }
+
+// Version 0.7 withdraws no will under a new client ID, but beside it none is lost or doubled.
+func TestHeldWillsBeside07(t *testing.T) {
+	previous := broker.Released(t, "dab92286")
+	for how, end := range nodeEnds() {
+		for version, program := range map[string]string{"07": previous, "current": ""} {
+			t.Run(how+"-"+version, func(t *testing.T) {
+				o := returnOptions(t)
+				var nodes []*broker.Broker
+				for _, program := range []string{program, previous, ""} {
+					o.Program, o.NoRace = program, true
+					nodes = append(nodes, broker.Start(t, o))
+				}
+				broker.AwaitSettled(t, nodes...)
+
+				f := newHalfFleet(t, "beside07-"+how+"-"+version, nodes[0], nodes[2])
+				end(nodes[0])
+				f.connect(2, "new", nodes[1:]...)
+				if n, onOld := f.check(), f.devices/4; n > onOld {
+					t.Errorf("%d devices returned to version 0.7, but the old wills of %d were published", onOld, n)
+				}
+			})
+		}
+	}
+}

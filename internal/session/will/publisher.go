@@ -53,6 +53,11 @@ type Publisher struct {
 
 	mu       sync.Mutex
 	inFlight map[string][]*willInFlight // by client ID
+
+	held heldIndex
+	// notHeld has the due times of the other wills that ScanHeld has seen, by client ID. Only that
+	// method uses it.
+	notHeld map[string]int64
 }
 
 // NewPublisher returns a Publisher. The caller has to call PublishDue regularly.

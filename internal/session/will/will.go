@@ -18,7 +18,8 @@
 // to reconnect. No will is published during that period, even if its delay is shorter, and the
 // wills of clients that reconnect are discarded. In a cluster, the period starts at the shutdown
 // or, after a crash, at the node's last heartbeat. On a standalone node, it starts at the next
-// startup.
+// startup. Until a node claims such a will, the will is said to be held. held.go describes how a
+// program withdraws it under a new client ID.
 package will
 
 import (

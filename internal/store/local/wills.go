@@ -129,6 +129,40 @@ func (s *Store) willsOfSessions(now time.Time, from string, max int) (list []sto
 	return list, next, err
 }
 
+// EachWillDue implements store.HeldWills.
+func (s *Store) EachWillDue(by time.Time, f func(client string, dueAt int64)) error {
+	return s.withView(func() error { return view.EachWillDue(s.view.db, by, f) })
+}
+
+// HeldWill implements store.HeldWills.
+func (s *Store) HeldWill(client string) (held *store.HeldWill, err error) {
+	err = s.withView(func() error {
+		snap := s.view.db.NewSnapshot()
+		defer snap.Close() //nolint:errcheck // read-only
+		head, w, err := view.WillOfLostConnection(snap, client)
+		if err != nil || w == nil {
+			return err
+		}
+
+		held = &store.HeldWill{Principal: head.Principal, Will: w, DueAt: head.WillDue, Stopped: head.Stopped}
+		if head.Run >= s.opened { // for example, a drain has ended the connection
+			held.LostAt = s.now()
+		}
+		return nil
+	})
+	return held, err
+}
+
+// WithdrawHeldWill implements store.HeldWills.
+func (s *Store) WithdrawHeldWill(client string, id uint64) (withdrawn bool, err error) {
+	exists, err := s.hasWill(client, id)
+	if err != nil || !exists {
+		return false, err
+	}
+	err = s.changeSync(&store.Change{Kind: store.WillDone, Client: client, Will: &store.Will{ID: id}})
+	return err == nil, err
+}
+
 // lostByServer reports whether a session's connection ended because the broker stopped or crashed,
 // rather than because the client went away.
 func lostByServer(sess *store.Session) bool { return sess.Stopped || sess.Connected }

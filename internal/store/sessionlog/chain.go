@@ -93,6 +93,7 @@ type connectRequest struct {
 	expiry    uint32
 	// ID of the connection's will; 0 if it has none or the will is being withdrawn
 	willID         uint64
+	revision       uint64 // store.Change.Revision
 	clean          bool
 	sessionPresent bool
 	done           func(s *store.Session, err error) // nil if no caller is waiting
@@ -343,6 +344,9 @@ func (w *writer) advanceConnectLocked(ch *chain, e *effects) {
 	case ch.request.abandoned && ch.restore == nil:
 		ch.request, ch.role = nil, roleOutsider
 		w.reconcile(ch, e)
+		w.advance(ch, e)
+	case ch.request.revision != 0 && (ch.request.revision != h.revision() || h.owner != 0):
+		w.failConnect(ch, store.ErrTakenOver, e)
 		w.advance(ch, e)
 	case w.wouldEvictOtherPrincipalLocked(ch):
 		w.failConnect(ch, store.ErrPrincipal, e)

@@ -83,3 +83,16 @@ func (qu *queue) brokerTimeLocked(t time.Time) int64 {
 	behind := qu.opts.Clock().Sub(qu.brokerClock.Extrapolate(qu.opts.Now()))
 	return t.Add(-max(behind.Truncate(time.Second), 0)).UnixMilli() // the fraction may be latency
 }
+
+// nodeTimeLocked converts the store time of one of the queue's records to this node's clock. Both
+// are in Unix milliseconds. readMu must be held.
+func (qu *queue) nodeTimeLocked(stored int64) int64 {
+	if qu.opts.Clock == nil || qu.brokerClock.At.IsZero() {
+		return stored
+	}
+	behind := qu.opts.Clock().Sub(qu.brokerClock.Extrapolate(qu.opts.Now()))
+	if behind > 0 {
+		behind = behind.Truncate(time.Second) // the fraction may be latency
+	}
+	return stored + behind.Milliseconds()
+}

@@ -16,7 +16,7 @@ import (
 // off the session or timed out. It receives the session as the previous connection left it, or nil
 // if there was no session or ch.Clean is set. The error is store.ErrPrincipal if the client ID
 // belongs to another principal, and store.ErrTakenOver if another node has requested the ID in the
-// meantime.
+// meantime or ch.Revision rules the request out.
 func (w *writer) Connect(ch *store.Change, done func(old *store.Session, err error)) {
 	if err := w.whyUnavailable(w.queueOf(ch.Client)); err != nil {
 		done(nil, fmt.Errorf("%w: %w", store.ErrUnavailable, err))
@@ -43,7 +43,9 @@ func (w *writer) Announce(client, principal string) {
 }
 
 func (w *writer) requestOwnership(ch *store.Change, done func(*store.Session, error)) {
-	j := &connectRequest{body: view.AppendChange(nil, ch), principal: ch.Principal, expiry: ch.Expiry, clean: ch.Clean, done: done}
+	j := &connectRequest{
+		body: view.AppendChange(nil, ch), principal: ch.Principal, expiry: ch.Expiry, clean: ch.Clean, revision: ch.Revision, done: done,
+	}
 	if ch.Will != nil {
 		j.willID = ch.Will.ID
 	}

@@ -20,9 +20,11 @@ type peer struct {
 	// they announce none.
 	rules int64
 
-	// These are set when this process reads the fence. They serve Members, and are not persisted.
-	fate     store.NodeFate
-	fencedAt time.Time
+	// These are set when this process reads the fence. They serve Members and HeldWill, and are not
+	// persisted.
+	fate          store.NodeFate
+	fencedAt      time.Time
+	lastHeartbeat int64 // the value of time before the fence
 
 	// The remaining fields use this process's clock and are not persisted.
 	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
@@ -213,6 +215,7 @@ func (x *txn) applyFence(r *record) (bool, error) {
 			return false, err
 		}
 	}
+	p.lastHeartbeat = p.time
 	p.fenced, p.time, p.fate, p.fencedAt = true, x.rec.Time, store.NodeDead, x.now
 	if r.node == node {
 		p.fate = store.NodeLeft

@@ -1,6 +1,7 @@
 package sessionlog
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -50,5 +51,25 @@ func TestRemovalOfARevision(t *testing.T) {
 				t.Error("the session was not removed")
 			}
 		})
+	}
+}
+
+// A connect record with a revision does not take over a client that has just connected elsewhere.
+func TestConnectOfARevision(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	revision, err := a.c.Revision("dev")
+	testutil.Must(t, err)
+	b.connect("dev", store.Change{Expiry: 3600})
+	for w.read(b) {
+	}
+
+	refused := a.connect("dev", store.Change{Expiry: 3600, Revision: revision})
+	w.settle()
+	if !errors.Is(refused.err, store.ErrTakenOver) {
+		t.Errorf("Connect returned %v", refused.err)
+	}
+	if n := b.c.Stats().Taken.Load(); n != 0 {
+		t.Errorf("the client was taken over %d times", n)
 	}
 }

@@ -179,20 +179,23 @@ func (f *willFinder) WillStatus(client string, id uint64) (claim Claim, mine, ok
 }
 
 // mustWait reports whether a session's will or expiry has to wait, although it has been due since
-// the given time. Either its queue is unavailable, or its node died so recently that the client may
-// still reconnect.
+// the given time. Either its queue is unavailable, or its node stopped or died so recently that the
+// client may still return.
 func (f *willFinder) mustWait(key string, due int64, now time.Time) (bool, error) {
 	if !f.writer.isWritable(key) {
 		return true, nil
 	}
 	session, err := view.HeadOf(f.view.db, key)
-	if err != nil || session == nil || !session.Connected {
+	if err != nil || session == nil || (!session.Connected && !session.Stopped) {
 		return false, err
 	}
 
 	qu := f.queues.of(key)
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
+	if waits, err := f.isJustHeldLocked(key, session, now); waits || err != nil || session.Stopped {
+		return waits, err
+	}
 	p, brokerNow := qu.peers[uint64(session.Run)], qu.brokerTimeLocked(now)
 	inGrace := session.WillDue != 0 && p != nil && p.fenced && f.writer.isInGrace(qu.number, p, brokerNow)
 	return inGrace || due > brokerNow, nil

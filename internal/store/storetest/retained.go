@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -253,6 +254,45 @@ func testWillsOfLostConnections(f *fixture) {
 		}
 		f.expectDueWills("removed and connected", f.millis()+3_600_000)
 	}
+}
+
+// testHeldWills checks that only the wills of a stopped or crashed node are held, and that a
+// withdrawal leaves the session alone.
+func testHeldWills(f *fixture) {
+	for _, id := range []string{"crashed", "stopped", "dropped"} {
+		f.connectWithWill(id, 600, &store.Will{ID: 1, Topic: id})
+	}
+	due := f.millis() + 100_000
+	f.change(store.Change{Kind: store.Detach, Client: "stopped", Expiry: 600, WillAt: due, Stops: true})
+	f.change(store.Change{Kind: store.Detach, Client: "dropped", Expiry: 600, WillAt: due})
+	f.crash()
+	f.expectDueWills("after the crash", due+1000, "crashed", "dropped", "stopped")
+
+	var all, held []string
+	err := f.store.EachWillDue(time.UnixMilli(due), func(client string, _ int64) { all = append(all, client) })
+	for _, client := range all {
+		h, failed := f.store.HeldWill(client)
+		err = errors.Join(err, failed)
+		if h != nil && h.Stopped == (client == "stopped") {
+			held = append(held, h.Will.Topic)
+		}
+	}
+	if err != nil || len(all) != 3 || !slices.Equal(held, []string{"crashed", "stopped"}) {
+		f.Fatalf("the wills of %q are due, and those of %q are held (error %v)", all, held, err)
+	}
+
+	for _, client := range held {
+		for _, want := range []bool{true, false} {
+			if withdrawn, err := f.store.WithdrawHeldWill(client, 1); withdrawn != want || err != nil {
+				f.Errorf("withdrawing the will of %s returned %v and %v, want %v", client, withdrawn, err, want)
+			}
+		}
+		if s, err := f.store.Load(client); s == nil {
+			f.Errorf("the session of %s is gone (error %v)", client, err)
+		}
+	}
+	f.reopen()
+	f.expectDueWills("after the withdrawals", due+1000, "dropped")
 }
 
 // expectDueWills checks whose wills are due at the given time, which is in Unix milliseconds.

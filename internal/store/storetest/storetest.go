@@ -170,6 +170,7 @@ func cases() []testCase {
 		{"a retained QoS 0 message is visible to later subscribers", testRetainedQoS0},
 		{"wills become due, are published and are replaced", testWills},
 		{"wills become due when their node stops or crashes", testWillsOfLostConnections},
+		{"a held will is withdrawn once", testHeldWills},
 		{"a will is published once, regardless of its session", testDetachedWills},
 		{"Connect returns the will that it cancels", testCanceledWill},
 		{"expired sessions are listed, earliest first", testExpired},

@@ -87,6 +87,15 @@ func LoadWillsDue(r pebble.Reader, now time.Time, from string, max int, skip Ski
 	return sessions, next, nil
 }
 
+// EachWillDue calls f for each session whose will is due by the given time, earliest first.
+func EachWillDue(r pebble.Reader, by time.Time, f func(client string, due int64)) error {
+	_, _, err := listDue(r, []byte{keyWill}, by, 1, func(client string, due int64) (bool, error) {
+		f(client, due)
+		return true, nil
+	})
+	return err
+}
+
 // listDue lists the clients whose entries are due by the given time. It starts at the key from,
 // whose first byte selects the expiry index or the will index. next is the first key left unread.
 func listDue(r pebble.Reader, from []byte, now time.Time, max int, skip Skip) (clients []string, next string, err error) {

@@ -1,7 +1,10 @@
 package view
 
 import (
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // setWill sets the session's will, or deletes it if w is nil.
@@ -21,6 +24,22 @@ func (t *Txn) Will(client string) (*store.Will, error) {
 	}
 	d := Decoder{B: value}
 	return d.Will(), d.end()
+}
+
+// WillOfLostConnection returns the Head and the will of a session whose connection has ended with a
+// shutdown, or without a record. The will is nil for any other session. r must be a snapshot or
+// have no concurrent writers.
+func WillOfLostConnection(r pebble.Reader, client string) (*Head, *store.Will, error) {
+	head, err := HeadOf(r, client)
+	if err != nil || head == nil || head.WillDue == 0 || (!head.Stopped && !head.Connected) {
+		return nil, nil, err
+	}
+	value, err := kv.Get(r, sessionKey(client, partWill))
+	if err != nil || value == nil {
+		return nil, nil, err
+	}
+	d := Decoder{B: value}
+	return head, d.Will(), d.end()
 }
 
 // WillDone deletes the session's will and its entry in the will index.

@@ -21,9 +21,10 @@ import (
 // Keeper stores the sessions in the session log. It also sends QoS 2 messages and will messages,
 // because they depend on a session.
 type Keeper struct {
-	// These three fields all refer to the session log, and are nil until Open. The embedded
+	// These fields all refer to the session log, and are nil until Open. The embedded
 	// interfaces supply the methods that Keeper does not need to intercept.
 	store.Sessions
+	store.HeldWills
 	store.Shares
 	sessionLog *sessionLog
 
@@ -94,7 +95,7 @@ func (k *Keeper) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	k.Sessions, k.Shares, k.sessionLog = l, l, l
+	k.Sessions, k.HeldWills, k.Shares, k.sessionLog = l, l, l, l
 	if err := l.failure(); errors.Is(err, sessionlog.ErrUpgrade) {
 		k.Leave(LeaveTimeout)
 		return err

@@ -352,6 +352,14 @@ func (l *sessionLog) EarlierWills(client string) ([]store.PendingWill, error) {
 	return wills, err
 }
 
+// WithdrawHeldWill implements store.HeldWills. A client waits for it, so the queue is read without
+// pauses.
+func (l *sessionLog) WithdrawHeldWill(client string, id uint64) (withdrawn bool, err error) {
+	endHurry := l.queues[sessionlog.QueueOf(client, len(l.queues))].Reader.Hurry()
+	defer endHurry()
+	return l.Core.WithdrawHeldWill(client, id)
+}
+
 // explainTimeout adds store.ErrBehind and store.ErrNoTurn to err if this node's view of a client's
 // queue lags.
 func (l *sessionLog) explainTimeout(client string, err error) error {
