@@ -61,6 +61,9 @@ func (a *access) writeFiles() {
 			users += d.name + ":" + hash + "\n"
 		}
 	}
+	for _, p := range a.w.programs {
+		users += p.name + ":" + hash + "\n"
+	}
 	a.replaceFile("passwords", users)
 	a.writeACL()
 }
@@ -76,6 +79,9 @@ func (a *access) writeACL() {
 		for _, level := range g.write {
 			fmt.Fprintf(&acl, "topic write %c/#\n", level)
 		}
+	}
+	for _, p := range a.w.programs {
+		fmt.Fprintf(&acl, "user %s\ntopic write %s%s\n", p.name, statusPrefix, p.name)
 	}
 	a.replaceFile("acl", acl.String())
 }

@@ -266,7 +266,7 @@ func (p *process) restart(s step) {
 	if s.has("wipe") {
 		p.awaitUserCopies()
 	}
-	defer p.beginOutage()()
+	defer p.w.record(&p.faults, &p.outages, &p.restarts)()
 	p.stop(s.verb() == "crash")
 	if p.clustered && s.has("wipe") {
 		p.replaceDisk()

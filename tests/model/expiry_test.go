@@ -33,6 +33,7 @@ func (g *generator) addLostClients() {
 // they have all expired. It runs after the oracle, which knows nothing of these steps.
 func (w *world) auditExpiry() {
 	w.tracef("--- the clients leave")
+	w.stopPrograms()
 	for _, c := range w.clients {
 		if c.expiry > maxAwaitedExpiry {
 			c.expiry = 0
@@ -63,13 +64,20 @@ func (w *world) auditExpiry() {
 // does not ask the store what has expired, because that is the subject of the check.
 func (p *process) findLeftovers() (left []string) {
 	sessions := p.running.Load().Store()
+	var ids []string
 	for _, c := range p.clients() {
-		session, err := sessions.Load(c.name)
+		ids = append(ids, c.name)
+	}
+	for _, v := range p.w.visits() {
+		ids = append(ids, v.id)
+	}
+	for _, id := range ids {
+		session, err := sessions.Load(id)
 		p.w.must("load a session", err)
-		wills, err := sessions.EarlierWills(c.name)
+		wills, err := sessions.EarlierWills(id)
 		p.w.must("load the wills", err)
 		if session != nil || len(wills) > 0 {
-			left = append(left, c.name)
+			left = append(left, id)
 		}
 	}
 

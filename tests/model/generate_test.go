@@ -128,6 +128,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 		{"max-expiry", 25, 0, (*generator).addMaxExpiry},
 	})
 	g.addDrains(seed)
+	g.amend(rand.NewPCG(seed, 0x9a7e), with, without, []feature{{"programs", 50, 0, (*generator).addPrograms}})
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

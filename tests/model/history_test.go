@@ -20,6 +20,7 @@ type history struct {
 
 	sites       []*site // the broker under test, followed by the remote brokers of its bridge
 	devices     []*device
+	programs    []*program
 	messages    []*message // indexed by message.id
 	linkFaults  spans
 	bridgeDials []instant
@@ -56,6 +57,8 @@ type site struct {
 	quotas      spans // the fills that were quotas
 	shortages   spans // its nodes were close to memoryLimit
 	slowViews   spans // its nodes read the retained message log slowly
+	restarts    spans // the faults in which a node only restarted
+	drains      spans // a drain may have been disconnecting clients
 	crashes     spans // a node was found to have lost power
 	starts      spans // a node became ready
 	migrations  spans

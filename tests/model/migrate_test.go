@@ -51,6 +51,10 @@ func (b *broker) migrate(s step) {
 	w := b.w
 	defer w.record(&b.faults, &b.outages, &b.migrations, &w.bridgeResets)()
 	reconnect := w.suspendLinks() // no message may arrive after the export
+	if b.site == w.sites[0] {
+		w.stopPrograms()
+		defer w.startPrograms()
+	}
 	for _, c := range b.clients() {
 		c.hangUp(lost)
 		c.endBans(w.now()) // an export has no bans

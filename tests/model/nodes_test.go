@@ -147,6 +147,7 @@ func (p *process) drain() {
 	}
 
 	w.sleep(balancerTime - time.Millisecond)
+	defer w.record(&p.drains)()
 	moved := where(p.clients(), func(c *client) bool { return c.conn != nil && c.conn.node == p.current })
 	for _, c := range moved {
 		c.conn.drained = true

@@ -20,7 +20,9 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	case "ConnectsRefused":
 		return o.mayHaveRefusedConnect(last(refusalHold))
 	case "PublishesRefused":
-		return slices.ContainsFunc(o.messages, func(m *message) bool {
+		return slices.ContainsFunc(o.visits(), func(v *visit) bool {
+			return v.accepted() && (v.puback == nil || isFailure(v.puback.Code)) && v.opened.overlaps(last(refusalHold))
+		}) || slices.ContainsFunc(o.messages, func(m *message) bool {
 			sent := span{m.sent.from, m.publishedAt(local).to}
 			return sent.overlaps(last(refusalHold)) && (!o.mayWrite(m, sent).always || o.impaired(local, sent))
 		})
@@ -85,6 +87,7 @@ func (p problem) names(subject string) bool { return strings.Contains(p.Text, st
 
 func (o *oracle) mayHaveRefusedConnect(during span) bool {
 	return slices.ContainsFunc(o.logins, func(l *login) bool { return !l.admitted() && l.opened.overlaps(during) }) ||
+		slices.ContainsFunc(o.visits(), func(v *visit) bool { return !v.accepted() && v.opened.overlaps(during) }) ||
 		slices.ContainsFunc(o.devices, func(d *device) bool {
 			return slices.ContainsFunc(d.connections, func(c *connection) bool {
 				isBanned := c.connack != nil && c.connack.Code == mqtt.Banned

@@ -53,6 +53,9 @@ func check(h *history) []finding {
 		o.checkPublishers(site)
 		o.checkNodes(site)
 	}
+	for _, p := range o.programs {
+		o.checkProgram(p)
+	}
 	o.checkCommands()
 	o.checkBridge()
 	o.checkWebhooks()

@@ -56,7 +56,7 @@ func (s step) options() []string    { return s[1:] }
 func (s step) has(flag string) bool { return slices.Contains(s.options(), flag) }
 
 func (s step) declares() bool {
-	return slices.Contains([]string{"world", "broker", "remote", "bridge", "client"}, s.verb())
+	return slices.Contains([]string{"world", "broker", "remote", "bridge", "client", "program"}, s.verb())
 }
 
 func (s step) client() string {

@@ -310,6 +310,7 @@ func (w *world) drain() {
 	w.sleep(2*grace + pause)
 	w.supervise()
 	w.listProblems()
+	w.auditPrograms()
 	w.auditBridge()
 	w.webhook.audit()
 	if w.hasUsers {

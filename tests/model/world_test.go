@@ -112,6 +112,7 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 //	bridge KEY=VALUE...
 //	client NAME [version=3|4|5] [expiry=SECONDS] [window=N] [maxPacket=SIZE] [noLocal] [site=N]
 //	      [stored] [lost]
+//	program NAME [version=4] [newIDs] [givesUp] [persistent] [retryMs=N] [node=N] [count=N]
 //
 // With nodes, the broker runs on RocketMQ. spread then puts the system logs on the brokers that
 // have the messages, and pinned sets queueFailover=never. With remotes, the broker has a bridge
@@ -137,6 +138,9 @@ func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	for _, st := range s {
 		if st.verb() == "client" && st.client() != "" {
 			w.addClient(st)
+		}
+		if st.verb() == "program" && st.client() != "" {
+			w.addProgram(st)
 		}
 	}
 	for i, site := range w.sites {
@@ -191,9 +195,11 @@ func (w *world) start() {
 	w.sleep(pause)
 	w.connectWitnesses()
 	w.enroll(where(w.clients, func(c *client) bool { return c.stored }))
+	w.startPrograms()
 }
 
 func (w *world) close() {
+	w.stopPrograms()
 	w.host.Unplug()
 	for _, b := range w.brokers {
 		b.close()
@@ -218,6 +224,9 @@ func (w *world) settle() {
 		}
 		for _, l := range w.logins {
 			w.busy = w.readLogin(l) || w.busy
+		}
+		for _, p := range w.programs {
+			w.busy = p.poll(w) || w.busy
 		}
 	}
 }
