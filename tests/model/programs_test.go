@@ -164,7 +164,8 @@ func (p *program) connect(w *world) bool {
 }
 
 func (p *program) handle(w *world, h mqtt.Header, body []byte) {
-	switch v := p.last(); h.Type {
+	v := p.last()
+	switch h.Type {
 	case mqtt.CONNACK:
 		v.connack, v.opened.to = new(mqtt.Connack), w.now()
 		w.must("decode a packet", v.connack.Decode(p.version, h.Flags, body))
