@@ -130,9 +130,9 @@ func isHandshakeCutShort(err error) bool {
 // explainEarlyClose lists the causes of a connection that ends before CONNACK. They look the same
 // to a client.
 func (n *Node) explainEarlyClose() error {
-	guess := "it may be overloaded, may require TLS or a PROXY header from this address, or may not be an MQTT broker"
+	guess := "it may require TLS or a PROXY header from this address, may be overloaded, or may not be an MQTT broker"
 	if n.TLS != nil || n.WebSocket != "" { // the handshake has ruled out both
-		guess = "it may be overloaded, or may not be an MQTT broker"
+		guess = "it may not be an MQTT broker, or may be overloaded"
 	}
 	return fmt.Errorf("%s closed the connection without a CONNACK: %s; its log should have the reason", cmp.Or(n.Socket, n.Addr), guess)
 }
