@@ -15,7 +15,7 @@ import (
 // Misbehaving clients cannot flood the log. Each kind of problem is limited to a burst of ten lines
 // and then one line per second, and long client-supplied names are truncated.
 func TestLogIsBounded(t *testing.T) {
-	b := start(t, "username=u", "secretKey=k", "bindAddress=127.0.0.1", "allowAnonymous=true")
+	b := start(t, "username=u", "secretKey=k", "bindAddress=127.0.0.1", "allowAnonymous=true", "maxFailedLogins=0")
 	long := bytes.Repeat([]byte("x"), 5_000)
 	began := time.Now()
 	const n = 200
