@@ -134,10 +134,16 @@ func (s *site) judgeState(r roster, n *incarnation, state string) (kind string) 
 	case r.from < gone || state == "dead":
 	case state != "":
 		return "ended node still listed"
-	case n.killed && seenAlive < n.ready.to && r.to < n.alive.to+deadListingTime:
+	case n.killed && seenAlive < n.ready.to && r.to < n.alive.to+deadListingTime && !n.diedWhileRejoining():
 		return "killed node not listed as dead"
 	}
 	return ""
+}
+
+// diedWhileRejoining reports whether n was killed between the end of an impairment and its first
+// heartbeat under its new ID. Such a node gets no fence; see docs/design/nodes.md.
+func (n *incarnation) diedWhileRejoining() bool {
+	return slices.ContainsFunc(n.impairments, func(s span) bool { return span{s.to, s.to + timerSlack}.overlaps(at(n.ready.to)) })
 }
 
 // checkCoverage requires a cause for a partial answer, and that it names the missing nodes.
