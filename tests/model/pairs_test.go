@@ -27,6 +27,7 @@ var impossiblePairs = []struct{ steps, with, why string }{
 	{clusterSteps, "clock", "a cluster has the feature wrong-clocks instead"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
 	{"deny,break-http", "events", "the oracle cannot count the events that a client may not read"},
+	{"damage", "programs", "the oracle cannot tell whether a withdrawal or a status was lost"},
 	{"ban,unban", clusterFaults, "the oracle cannot know which nodes have the change"},
 }
 
