@@ -22,7 +22,7 @@ import (
 type returnState uint8
 
 const (
-	returnRuledOut  returnState = iota // nobody, or nobody else
+	returnRuledOut  returnState = iota // nobody; one may be in flight or done
 	returnUnchecked                    // the reader goroutine, so that the first packets wait
 	returnPossible                     // the periodic search
 )
