@@ -80,8 +80,7 @@ func (qu *queue) brokerTimeLocked(t time.Time) int64 {
 	case qu.brokerClock.At.IsZero():
 		return min(t.UnixMilli(), qu.clock)
 	}
-	behind := qu.opts.Clock().Sub(qu.brokerClock.Extrapolate(qu.opts.Now()))
-	return t.Add(-max(behind.Truncate(time.Second), 0)).UnixMilli() // the fraction may be latency
+	return t.Add(-max(qu.brokerBehindLocked(), 0)).UnixMilli()
 }
 
 // nodeTimeLocked converts the store time of one of the queue's records to this node's clock. Both
@@ -90,9 +89,15 @@ func (qu *queue) nodeTimeLocked(stored int64) int64 {
 	if qu.opts.Clock == nil || qu.brokerClock.At.IsZero() {
 		return stored
 	}
+	return stored + qu.brokerBehindLocked().Milliseconds()
+}
+
+// brokerBehindLocked returns how far the clock of the queue's broker is behind this node's clock,
+// or a negative duration if it is ahead. Both clocks must be known, and readMu must be held.
+func (qu *queue) brokerBehindLocked() time.Duration {
 	behind := qu.opts.Clock().Sub(qu.brokerClock.Extrapolate(qu.opts.Now()))
 	if behind > 0 {
-		behind = behind.Truncate(time.Second) // the fraction may be latency
+		return behind.Truncate(time.Second) // the fraction may be latency
 	}
-	return stored + behind.Milliseconds()
+	return behind
 }
