@@ -20,30 +20,18 @@ func (o *oracle) checkProgram(p *program) {
 		return
 	}
 
-	last := p.last()
+	local, last := o.sites[0], p.last()
 	switch {
 	case !last.accepted() || last.ended < o.end:
 		o.report("program not back", "%s last tried at %v", p.name, last.opened.from)
 	case last.puback == nil || isFailure(last.puback.Code):
 		// A full disk is no cause, because the broker has accepted the will.
-		if !o.faultsExcept(o.sites[0].fills).overlaps(span{last.opened.from, min(last.answered, o.end)}) {
+		if !local.faultsExcept(local.fills).overlaps(span{last.opened.from, min(last.answered, o.end)}) {
 			o.report("status refused without cause", "%s at %v", last.id, last.opened.to)
 		}
 	case p.status != online && !o.mayTimeOutLater(p):
 		o.report("connected program not shown as online", "%s connected at %v, but its status is %q", last.id, last.opened.to, p.status)
 	}
-}
-
-// faultsExcept returns when the local broker may have been suffering or recovering from a fault
-// other than the given ones.
-func (o *oracle) faultsExcept(harmless spans) spans {
-	local := o.sites[0]
-	faults := slices.Clone(local.faults)
-	for _, s := range harmless {
-		i := slices.Index(faults, s)
-		faults = slices.Delete(faults, i, i+1)
-	}
-	return faults.extend(local.grace())
 }
 
 // mayRefuseProgram is stricter than mayRefuse, because some programs never retry. A restart that
@@ -53,7 +41,7 @@ func (o *oracle) mayRefuseProgram(v *visit) bool {
 	if v.connack.Code == mqtt.ServerBusy {
 		return local.shortages.extend(local.grace()).overlaps(v.opened)
 	}
-	return !v.node.ready.surrounds(v.opened) || o.faultsExcept(local.restarts).overlaps(v.opened) || o.crowded.overlaps(v.opened)
+	return !v.node.ready.surrounds(v.opened) || local.faultsExcept(local.restarts).overlaps(v.opened) || o.crowded.overlaps(v.opened)
 }
 
 // mayTimeOutLater reports whether the broker may rightly have published the will of an earlier

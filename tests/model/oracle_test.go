@@ -191,14 +191,22 @@ func (o *oracle) checkConnections(d *device) {
 // mayRefuse reports whether a fault allows a broker to refuse a CONNECT. A full disk does so only
 // if the broker would have to store a new session or a will.
 func (s *site) mayRefuse(c *connection) bool {
-	faults := slices.Clone(s.faults)
+	var harmless spans
 	if c.resumes != nil && c.resumes.expiry > time.Hour && c.will == nil {
-		for _, fill := range s.fills {
-			i := slices.Index(faults, fill)
-			faults = slices.Delete(faults, i, i+1)
-		}
+		harmless = s.fills
 	}
-	return faults.extend(s.grace()).overlaps(c.opened)
+	return s.faultsExcept(harmless).overlaps(c.opened)
+}
+
+// faultsExcept returns when the broker may have been suffering or recovering from a fault other
+// than the given ones.
+func (s *site) faultsExcept(harmless spans) spans {
+	faults := slices.Clone(s.faults)
+	for _, fault := range harmless {
+		i := slices.Index(faults, fault)
+		faults = slices.Delete(faults, i, i+1)
+	}
+	return faults.extend(s.grace())
 }
 
 func (o *oracle) checkBans(d *device, c *connection) {
