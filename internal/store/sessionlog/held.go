@@ -9,8 +9,8 @@ import (
 )
 
 // noticeTime is how long a will has been held, at least, before a node claims it. Each node looks
-// for held wills once per second, and then withdraws those of the programs that have returned to
-// it. This matters only if Timers.WillGrace is short, or ends before the fence.
+// for held wills once per second, and withdraws them if their programs have returned to it.
+// This matters only if Timers.WillGrace is short, or ends before the fence.
 const noticeTime = 2 * time.Second
 
 // EachWillDue implements store.HeldWills.

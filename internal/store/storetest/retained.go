@@ -278,7 +278,7 @@ func testHeldWills(f *fixture) {
 		}
 	}
 	if err != nil || len(all) != 3 || !slices.Equal(held, []string{"crashed", "stopped"}) {
-		f.Fatalf("the wills of %q are due, and those of %q are held (error %v)", all, held, err)
+		f.Fatalf("due wills: %q; held wills: %q (error %v)", all, held, err)
 	}
 
 	for _, client := range held {
