@@ -156,6 +156,8 @@ type Sessions struct {
 	MaxPayload     int    // 0 means no limit
 
 	MaxMessageExpiry time.Duration // 0 means no limit
+
+	Lenient bool // see session.Leniency
 }
 
 // Topics configures which MQTT topics get special treatment.

@@ -154,6 +154,9 @@ func clientKeys() []Key {
 			java),
 		key(ConnectConf, "maxSubscriptions", "10000", ints(1, 1_000_000), func(c *Config) *int { return &c.Sessions.MaxSubscriptions },
 			"Maximum number of topic filters per client. Further subscriptions are rejected with 0x97."),
+		key(ServiceConf, "lenientMqtt", "false", bools(), func(c *Config) *bool { return &c.Sessions.Lenient },
+			"Replaces the answers that common client libraries do not survive, such as the refusal of a CONNECT for a temporary cause. "+
+				"rocketmqtt init turns it on. See docs/reference/libraries.md."),
 		key(ConnectConf, "allowControlCharacters", "false", bools(), func(c *Config) *bool { return &c.Topics.AllowControlCharacters },
 			"Allow clients to publish to topics that contain control characters. Some subscribers cannot handle such topics. "+
 				"For example, Paho for Java loses its connection repeatedly. "+

@@ -203,6 +203,13 @@ func (n *Node) start(ctx context.Context) (err error) {
 	return nil
 }
 
+func leniency(c *config.Config) session.Leniency {
+	if !c.Sessions.Lenient {
+		return session.Leniency{}
+	}
+	return session.Lenient()
+}
+
 func (n *Node) sessionOptions() session.Options {
 	c := n.cfg
 	perAddress, perUser := c.ConnectionQuotas()
@@ -239,6 +246,7 @@ func (n *Node) sessionOptions() session.Options {
 		Policy: session.Policy{
 			ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload, MaxMessageExpiry: c.Sessions.MaxMessageExpiry,
 		},
+		Leniency:         leniency(c),
 		LogSubscriptions: c.Log.Subscriptions,
 
 		OrderedGroups: c.Prefixes.OrderedGroups,

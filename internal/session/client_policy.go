@@ -21,6 +21,8 @@ type clientPolicy struct {
 	Listener
 	tag uint32 // see store.Will.Listener
 
+	lenient Leniency
+
 	rules           atomic.Pointer[acl.Rules] // replaces Listener.Rules; see Manager.SetRules
 	checkDeliveries bool                      // see Options.CheckDeliveries
 	bans            *ban.List                 // may be nil
@@ -47,6 +49,7 @@ func newListenerPolicy(o *Options, name string, l Listener) *clientPolicy {
 	p := &clientPolicy{
 		Listener:        l,
 		tag:             crc32.ChecksumIEEE([]byte(name)), // 0 for ""
+		lenient:         o.Leniency,
 		checkDeliveries: o.CheckDeliveries,
 		bans:            o.Bans,
 		publishRate:     o.Limits.PublishRate,

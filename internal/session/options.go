@@ -35,6 +35,7 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
+	Leniency     Leniency
 	// IsolateUsers limits each user to its share of the resources (quota.go), and keeps a client ID
 	// with its user (owner_rule.go).
 	IsolateUsers bool
