@@ -312,7 +312,7 @@ func (n *Node) serverOptions() server.Options {
 	return server.Options{
 		Memory: &n.pressure, MaxQueued: budget.Output, MaxPartial: budget.Input, MaxPacket: budget.Packet, MaxReadAhead: budget.ReadAhead,
 		MaxUnsent: int(budget.Unsent), Workers: workers(c), MaxWorkers: maxWorkers(c), MaxHandshakes: budget.Workers, MaxQUIC: budget.QUIC,
-		ReservedFiles: reservedFiles(c, files), MaxRefusing: files.Refusing,
+		ReservedFiles: reservedFiles(c, files), MaxRefusing: files.Refusing, CloseInsteadOfRefusing: leniency(c).CloseInsteadOfRefusing,
 
 		NoLoops:        n.control.Host.Listen != nil,
 		Batcher:        batcher,

@@ -175,6 +175,7 @@ func (c *conn) closeWaitingConnect() {
 	if explain := c.s.opts.ExplainWait; explain != nil {
 		e = explain(e)
 	}
+	e.Unanswered = true
 	c.s.stats.refused.Add(1)
 	c.l.logRefusal(c.sock.peer(), e)
 	c.closeAfterFlush(e.Reason)

@@ -9,13 +9,16 @@ import (
 
 // busyClient handles a connection that exceeds Options.MaxConn. It refuses the CONNECT and does
 // nothing else.
-type busyClient struct{ conn session.Conn }
+type busyClient struct {
+	conn   session.Conn
+	silent bool // see Options.CloseInsteadOfRefusing
+}
 
 const busyMaxPacket = 16 << 10
 
 // Packet implements Client.
 func (b *busyClient) Packet(h mqtt.Header, body []byte) bool {
-	if h.Type == mqtt.CONNECT {
+	if h.Type == mqtt.CONNECT && !b.silent {
 		b.conn.Send(busyConnack(body))
 	}
 	return false

@@ -116,7 +116,7 @@ func (c *conn) open() {
 		return
 	}
 	if c.overLimit {
-		c.client = &busyClient{conn: c}
+		c.client = &busyClient{conn: c, silent: c.s.opts.CloseInsteadOfRefusing}
 	} else {
 		c.client = c.s.opts.Handler.Accept(c, c.describePeer(state))
 	}

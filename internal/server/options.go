@@ -27,6 +27,9 @@ type Options struct {
 	// immediately.
 	MaxConn     int
 	MaxRefusing int
+	// CloseInsteadOfRefusing closes those connections after their CONNECT, without a CONNACK. They
+	// still complete their handshakes, because a client may take a TLS error for a lasting one.
+	CloseInsteadOfRefusing bool
 	// ReservedFiles is the number of file descriptors that the rest of the process may open [0].
 	ReservedFiles int
 

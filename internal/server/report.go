@@ -33,7 +33,11 @@ func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
 			fields[i] = l.reword(text)
 		}
 	}
-	l.s.throttledLog.Warn("client refused", append([]any{"reason", reason, "address", peer}, fields...)...)
+	args := []any{"reason", reason, "address", peer}
+	if e.Unanswered {
+		args = append(args, "connack", "none")
+	}
+	l.s.throttledLog.Warn("client refused", append(args, fields...)...)
 	if refused := l.s.opts.Refused; refused != nil {
 		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields, Intended: e.Intended})
 	}
@@ -59,5 +63,6 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	case l.s.fdLimited:
 		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", health.OpenFileLimitLow.Hint}
 	}
+	e.Unanswered = l.s.opts.CloseInsteadOfRefusing
 	l.logRefusal(peer, limit.Explain(e, largest, nil, ""))
 }

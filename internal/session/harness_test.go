@@ -51,6 +51,7 @@ type broker struct {
 	m               *Manager
 	caps            Capabilities
 	limits          Limits
+	leniency        Leniency
 	pressure        memory.Pressure
 	hasRoomFor      func([]byte, bool) bool
 	grace           time.Duration // Options.WillGrace
@@ -161,7 +162,7 @@ func (b *broker) start() {
 		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace,
 		ServerReference: func() string { return b.serverReference },
 		Chains:          b.chains, Memory: &b.pressure, HasRoomFor: b.hasRoomFor, OrderedGroups: b.ordered,
-		ShowPublishersTo: b.showPublishersTo,
+		ShowPublishersTo: b.showPublishersTo, Leniency: b.leniency,
 	})
 	if err != nil {
 		b.t.Fatal(err)

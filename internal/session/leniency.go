@@ -7,8 +7,9 @@ type Leniency struct {
 	// CloseInsteadOfRefusing closes a CONNECT that fails for a temporary cause without a CONNACK.
 	// MQTT.js and libmosquitto reconnect after a lost connection, but never after a refusal.
 	CloseInsteadOfRefusing bool
-	// CloseWithoutNotice sends no DISCONNECT at a shutdown or a drain, unless it names another
-	// server. Old versions of libmosquitto take a DISCONNECT for their own, and exit.
+	// CloseWithoutNotice sends no DISCONNECT for a temporary cause, such as a shutdown, a drain or
+	// a failure of the store, unless it names another server. Old versions of libmosquitto take a
+	// DISCONNECT for their own, and exit.
 	CloseWithoutNotice bool
 	// SkipLargePublishes discards a PUBLISH above Limits.MaxPacket, and keeps the connection open.
 	// Many libraries resend the message after every reconnect, and so never get past it.

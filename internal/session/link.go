@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -136,7 +137,7 @@ func (l *link) endLocked(code mqtt.ReasonCode, reason string) {
 }
 
 // closeConnLocked closes the connection. If notify is set, an MQTT 5 client is first sent a
-// DISCONNECT with the reason in l.ending.
+// DISCONNECT with the reason in l.ending, except as Leniency.CloseWithoutNotice describes.
 func (l *link) closeConnLocked(notify bool) {
 	if notify && l.version == mqtt.V5 {
 		d := mqtt.Disconnect{Code: l.ending.Code}
@@ -149,7 +150,11 @@ func (l *link) closeConnLocked(notify bool) {
 				d.Code = mqtt.UseAnotherServer
 			}
 		}
-		l.sendPacketLocked(&d)
+		// A node that was declared dead uses the code of a takeover, but the client has to return.
+		mayReturn := isTemporary(d.Code) || l.ending.Reason == declaredDead
+		if !mayReturn || !l.policy.lenient.CloseWithoutNotice {
+			l.sendPacketLocked(&d)
+		}
 	}
 	l.flushOutputLocked()
 	l.conn.Close()
@@ -248,10 +253,28 @@ func (l *link) sendRefusalLocked(why *mqtt.Error) {
 
 // getsConnack decides whether a client that is not accepted is told so, or is only disconnected.
 func (l *link) getsConnack(why *mqtt.Error) bool {
-	if why.Unanswered || l.version == 0 { // without a version, there was no recognizable CONNECT
+	if l.withholdsConnack(why) || l.version == 0 { // without a version, there was no recognizable CONNECT
 		return false
 	}
 	return l.version == mqtt.V5 || (why.Code != mqtt.MalformedPacket && why.Code != mqtt.ProtocolError) // [MQTT-3.1.4-1 in 3.1.1]
+}
+
+// withholdsConnack reports whether a refused client is only disconnected, so that it tries again.
+func (l *link) withholdsConnack(why *mqtt.Error) bool {
+	// A will that is too large shares its code with a full store, but no later attempt would help.
+	mayReturn := isTemporary(why.Code) && !errors.Is(why.Cause(), store.ErrTooLarge)
+	return why.Unanswered || (mayReturn && l.policy.lenient.CloseInsteadOfRefusing)
+}
+
+// isTemporary reports whether a code in CONNACK or DISCONNECT stands for an outage or a limit,
+// which can end without any change to the client or its credentials.
+func isTemporary(code mqtt.ReasonCode) bool {
+	switch code {
+	case mqtt.UnspecifiedError, mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.ServerShuttingDown, mqtt.QuotaExceeded,
+		mqtt.ConnectionRateExceeded:
+		return true
+	}
+	return false
 }
 
 // endForStoreLocked ends the connection because a store operation failed. The operation was not

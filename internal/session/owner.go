@@ -171,7 +171,11 @@ func (m *Manager) loseClient(client, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.isLive() {
-		c.refuseLocked(&mqtt.Error{Code: mqtt.ServerBusy, Reason: reason})
+		fault := &mqtt.Error{Code: mqtt.ServerBusy, Reason: reason}
+		if !c.hasEnded() && c.withholdsConnack(fault) { // nobody else would learn the reason
+			c.report(msgRefused, fault)
+		}
+		c.refuseLocked(fault)
 	} else {
 		c.takeOverLocked(reason)
 		if reason == takenElsewhere {

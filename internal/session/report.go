@@ -64,7 +64,7 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	if e.Unanswered {
+	if e.Unanswered || (msg == msgRefused && l.withholdsConnack(e)) {
 		args = append(args, "connack", "none")
 	}
 	args = append(args, e.LogFields...)
@@ -122,7 +122,7 @@ func (l *link) Disconnecting(e *mqtt.Error) {
 		return
 	}
 	// the reader goroutine may be setting the client's identity right now
-	(&link{env: l.env, peer: l.peer}).report(msgRefused, e)
+	(&link{env: l.env, policy: l.policy, peer: l.peer}).report(msgRefused, e)
 }
 
 // Reasons and hints that are used in several places.

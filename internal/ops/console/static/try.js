@@ -136,7 +136,7 @@ class Connection {
     // A browser does not reveal why a WebSocket was refused.
     let silence = "the WebSocket was refused. A proxy must pass on the Upgrade header, and the Host header with its port.";
     this.#socket.onopen = () => {
-      silence = "no reason was given";
+      silence = "no reason was given. The broker's log and its events may have one.";
       this.#send(Type.CONNECT, 0, hello);
     };
     this.#socket.onmessage = (event) => {
