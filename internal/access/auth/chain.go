@@ -80,6 +80,9 @@ func (c *Chain) MethodNames() (names []string) {
 func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 	methods := *c.methods.Load()
 	who, result, by := decide(methods, r)
+	if result == NotKnown {
+		who.Err = explainSDKSuffix(r.Username, who.Err)
+	}
 	// Decoys run only after a refusal, so the clients of one method never pay for another's hashes.
 	for _, l := range methods {
 		m, ok := l.Authenticator.(passwordMethod)
