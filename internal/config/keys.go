@@ -140,7 +140,8 @@ func clientKeys() []Key {
 			mustAgree),
 		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16),
 			func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
-			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send.", java),
+			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send. An MQTT 5 client that sends more is "+
+				"disconnected with 0x93. In MQTT 3, or with lenientMqtt, it is slowed down instead.", java),
 		key(ConnectConf, "maxInflight", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflight },
 			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. "+
 				"The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),

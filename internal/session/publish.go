@@ -110,7 +110,7 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	if i >= in.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
-	aliases := in.aliases.edit()
+	aliases := &in.extra.edit().aliases
 	if len(p.Topic) == 0 {
 		if i >= len(*aliases) || (*aliases)[i] == "" {
 			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "the topic alias has not been assigned a topic"}
@@ -147,10 +147,10 @@ func (in *receiver) ackDuplicateLocked(id uint16) bool {
 }
 
 // awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
-// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, or a bridge that may be relaying
-// MQTT 3, the call blocks until there is room.
+// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, a bridge that may be relaying
+// MQTT 3, or with Leniency.ThrottleBursts, the call blocks until there is room.
 func (in *receiver) awaitQuotaLocked() error {
-	if in.knowsQuota() && in.freeQuotaLocked() <= 0 {
+	if in.mustObeyQuota() && in.freeQuotaLocked() <= 0 {
 		return &mqtt.Error{
 			Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows",
 		}
@@ -161,11 +161,15 @@ func (in *receiver) awaitQuotaLocked() error {
 	return nil
 }
 
-func (in *receiver) knowsQuota() bool { return in.version == mqtt.V5 && in.policy.announcesQuota }
+func (in *receiver) mustObeyQuota() bool {
+	return in.version == mqtt.V5 && in.policy.announcesQuota && !in.policy.lenient.ThrottleBursts
+}
 
-// freeQuotaLocked returns how many more QoS 1 and 2 messages the client may have in flight.
+// freeQuotaLocked returns how many more QoS 1 and 2 messages the client may have in flight. If the
+// reader waits for room, only the messages that wait for the store count. A PUBREL that would free
+// room may be behind the waiting message in the socket.
 func (in *receiver) freeQuotaLocked() int {
-	if in.knowsQuota() {
+	if in.mustObeyQuota() {
 		return in.env.opts.Limits.ReceiveMaximum - in.quotaUsed()
 	}
 	return in.env.opts.Limits.ReceiveMaximum - in.countPendingAcks()
@@ -333,6 +337,7 @@ func (in *receiver) acknowledge2Locked() {
 		} else if step := in.qos2.edit().received.Get(id); step != nil && *step == inflight.Storing {
 			*step = inflight.Stored
 		}
+		in.notePubrecLocked(id, code)
 		in.answerLocked(mqtt.PUBREC, id, code)
 	}
 	in.closeAfterLastAckLocked()

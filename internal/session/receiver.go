@@ -20,13 +20,20 @@ type receiver struct {
 	qos1      inflight.AckRing
 	qos2      rare[incomingQoS2]
 	positions map[uint16]store.Position // for acknowledgments; see receiver_positions.go
-	aliases   rare[[]string]            // aliases[i] is the topic of alias i+1
-	space     *sync.Cond                // signaled when the rings have room; may be nil
+	extra     rare[receiverExtra]
+	space     *sync.Cond // signaled when the rings have room; may be nil
 
 	// Only the reader goroutine uses these fields.
 	lastTopic string      // the last topic that passed checkTopic
 	batch     *inputBatch // nil between batches
 	bucket    rare[publishBucket]
+}
+
+// receiverExtra is the state that few publishers need, and that lasts for the whole connection.
+// link.mu guards it.
+type receiverExtra struct {
+	aliases []string       // aliases[i] is the topic of alias i+1
+	refused inflight.IDSet // see notePubrecLocked
 }
 
 // incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.
@@ -105,7 +112,7 @@ func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err er
 	switch {
 	case step == nil:
 		// MQTT 3 omits the reason code
-		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound))
+		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, in.unknownReleaseCodeLocked(id)))
 	case *step == inflight.Storing:
 		return false, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREL before PUBREC"}
 	case *step == inflight.Releasing: // a duplicate; the PUBCOMP for the first PUBREL is pending
@@ -118,6 +125,28 @@ func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err er
 		return true, nil
 	}
 	return false, nil
+}
+
+// unknownReleaseCodeLocked returns the answer to a PUBREL whose packet ID is not in flight. A
+// message is published when it is stored, which is before its PUBREC, so a client that repeats its
+// PUBREL can truthfully be told of success.
+func (in *receiver) unknownReleaseCodeLocked(id uint16) mqtt.ReasonCode {
+	if in.policy.lenient.CompleteUnknownReleases && !in.extra.get().refused.Has(id) {
+		return mqtt.Success
+	}
+	return mqtt.PacketIDNotFound
+}
+
+// notePubrecLocked remembers whether the last QoS 2 message with a packet ID was refused. Paho for
+// Python sends PUBREL even then, and reports only the reason code of the PUBCOMP to its program.
+func (in *receiver) notePubrecLocked(id uint16, code mqtt.ReasonCode) {
+	switch {
+	case !in.policy.lenient.CompleteUnknownReleases:
+	case code >= mqtt.UnspecifiedError:
+		in.extra.edit().refused.Add(id)
+	case in.extra.p != nil:
+		in.extra.p.refused.Remove(id)
+	}
 }
 
 // pubrelStored sends PUBCOMP once the client's PUBREL is durable. The token is the packet ID.

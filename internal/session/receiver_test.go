@@ -30,3 +30,42 @@ func TestPubrelEndsOpenIntent(t *testing.T) {
 		}
 	})
 }
+
+func TestUnknownRelease(t *testing.T) {
+	withAndWithoutLeniency(t, "repeated", func(t *testing.T, lenient bool, configure func(*broker)) {
+		b := newBroker(t, configure)
+		pub, _ := b.connect(mqtt.V5, "pub", keep)
+		pub.publish("t", "x", 2, 7)
+		pub.wantAck(mqtt.PUBREC, 7, mqtt.Success)
+		pub.ack(mqtt.PUBREL, 7)
+		pub.gone()
+
+		want := mqtt.PacketIDNotFound
+		if lenient {
+			want = mqtt.Success
+		}
+		pub, _ = b.connect(mqtt.V5, "pub", keep)
+		pub.ack(mqtt.PUBREL, 7)
+		pub.wantAck(mqtt.PUBCOMP, 7, want)
+	})
+
+	testutil.Simulate(t, "after a refusal", func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.leniency = Lenient() })
+		pub, _ := b.connect(mqtt.V5, "pub")
+		const id = 65535
+		pub.publish("$SYS/x", "x", 2, id)
+		pub.wantAck(mqtt.PUBREC, id, mqtt.TopicNameInvalid)
+		pub.c.Quiet()
+		pub.ack(mqtt.PUBREL, id)
+		pub.wantAck(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound)
+		pub.ack(mqtt.PUBREL, id-1)
+		pub.wantAck(mqtt.PUBCOMP, id-1, mqtt.Success)
+
+		pub.publish("t", "x", 2, id)
+		pub.wantAck(mqtt.PUBREC, id, mqtt.Success)
+		for range 2 {
+			pub.ack(mqtt.PUBREL, id)
+			pub.wantAck(mqtt.PUBCOMP, id, mqtt.Success)
+		}
+	})
+}
