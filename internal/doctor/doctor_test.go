@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -132,6 +133,17 @@ func TestExamine(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestExamineSilentRefusal(t *testing.T) {
+	t.Parallel()
+	cfg := configWithFreePorts(t, "lenientMqtt=true", "maxConnPerAddress=1")
+	runUntilHealthy(t, cfg, "/readyz")
+	_, addr := dialAddress(testListener(cfg))
+	mqtttest.Connect(t, addr, mqtttest.Hello("other"))
+	if got := doctorReport(t, cfg, endpoint.Credentials{}); !strings.Contains(got, errClosedSilently.Error()) {
+		t.Error(got)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -250,11 +251,17 @@ func sendToSelf(ctx context.Context, c *wire.Conn, qos byte) (time.Duration, err
 	return time.Since(began), err
 }
 
+// errClosedSilently is how a broker with lenientMqtt reports every temporary failure.
+var errClosedSilently = errors.New("the broker closed the connection without a reason, as it may at a limit or during an outage")
+
 // awaitPacket reads until a packet of type P arrives. A packet that reports a failure ends the wait
 // with an *mqtt.Error.
 func awaitPacket[P any](ctx context.Context, c *wire.Conn) (*P, error) {
 	for until, _ := ctx.Deadline(); ; {
 		packet, err := c.Read(time.Until(until))
+		if errors.Is(err, io.EOF) {
+			return nil, errClosedSilently
+		}
 		if err != nil {
 			// a malformed packet is an *mqtt.Error too, but is no refusal
 			return nil, errors.New(err.Error())
