@@ -192,7 +192,7 @@ func (az *authorizer) applyDecisions(asked []auth.AuthzRequest, refused []bool, 
 			about = both
 		}
 		now = slices.DeleteFunc(now, func(filter string) bool { return slices.Contains(about, filter) })
-		if refused[i] && (complete || az.subs.find(about[0]) != nil) {
+		if refused[i] && (complete || az.subs.find(about[0]) != nil || az.subs.held().whyHeld(about[0]) != nil) {
 			now = append(now, about...)
 		}
 	}
@@ -246,7 +246,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 func (az *authorizer) reauthorize(will *store.Will) error {
 	az.mu.Lock()
 	var asked []auth.AuthzRequest
-	for _, s := range az.subs.all {
+	for _, s := range slices.Concat(az.subs.all, az.subs.held().requests()) {
 		asked = append(asked, az.requestFor(s))
 	}
 	if len(az.remote.reads.answers) > 0 {

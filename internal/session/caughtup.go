@@ -103,7 +103,7 @@ func (m *marker) advanceLocked(r *markerRequest) (ask func()) {
 		return nil
 	}
 	replayed := len(out.retained.replays) == 0 && !out.hasImportedLocked()
-	if r.stage == awaitsRetained && replayed {
+	if r.stage == awaitsRetained && replayed && !out.subs.hasHeld() {
 		r.stage, m.asking = awaitsStore, true
 		var filters []string
 		for _, s := range out.subs.all {

@@ -15,6 +15,7 @@ func (c *Client) Closed(reason string) {
 	c.stopLocked(phaseEnded)
 	c.chargeMemory(0)
 	c.mu.Unlock()
+	c.cancelAllHeld()
 	if c.holding() == holdsNothing {
 		c.markGone()
 		return

@@ -253,7 +253,8 @@ func (l *link) sendRefusalLocked(why *mqtt.Error) {
 
 // getsConnack decides whether a client that is not accepted is told so, or is only disconnected.
 func (l *link) getsConnack(why *mqtt.Error) bool {
-	if l.withholdsConnack(why) || l.version == 0 { // without a version, there was no recognizable CONNECT
+	// Without a version, there was no recognizable CONNECT.
+	if l.withholdsConnack(why) || l.version == 0 {
 		return false
 	}
 	return l.version == mqtt.V5 || (why.Code != mqtt.MalformedPacket && why.Code != mqtt.ProtocolError) // [MQTT-3.1.4-1 in 3.1.1]

@@ -51,7 +51,9 @@ func TestTemporaryRefusalsBecomeCloses(t *testing.T) {
 		"connections of an address": {func(b *broker) { b.limits.Address.Connections = 1 }, otherClient, mqtt.QuotaExceeded, false},
 		"connections of a user":     {func(b *broker) { b.limits.User.Connections = 1 }, otherClient, mqtt.QuotaExceeded, false},
 		"sessions":                  {func(b *broker) { b.limits.Sessions = 1 }, otherClient, mqtt.QuotaExceeded, false},
-		"connect rate":              {func(b *broker) { b.limits.Address.ConnectRate = 1 }, manyConnects, mqtt.ConnectionRateExceeded, false},
+		"connect rate": {
+			configure: func(b *broker) { b.limits.Address.ConnectRate = 1 }, cause: manyConnects, code: mqtt.ConnectionRateExceeded,
+		},
 		"failed logins": {
 			configure: func(b *broker) { b.auth, b.limits.FailedLogins = byPassword{}, 1 }, code: mqtt.ConnectionRateExceeded,
 			cause: func(b *broker, _ *hooks) {

@@ -156,6 +156,7 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 	if err := d.Decode(c.version, h.Flags, body); err != nil {
 		return err
 	}
+	c.cancelAllHeld()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if d.HasSessionExpiry {

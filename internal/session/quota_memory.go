@@ -36,7 +36,7 @@ func (c *Client) chargeMemory(size int64) {
 // once the connection has ended.
 func (c *Client) recountMemoryLocked() {
 	if c.isLive() {
-		c.chargeMemory(c.connectionSize(c.will) + c.subs.size())
+		c.chargeMemory(c.connectionSize(c.will) + c.subs.size() + c.subs.heldSize())
 	}
 }
 

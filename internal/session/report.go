@@ -29,6 +29,7 @@ const (
 	msgPublishRefused      = "publish refused"
 	msgNotRetained         = "message not retained" // but still delivered to current subscribers
 	msgSubscriptionRefused = "subscription refused"
+	msgSubscriptionDelayed = "subscription delayed"
 	msgNotSent             = "message not sent"
 	msgThrottled           = "client throttled"
 )

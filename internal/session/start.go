@@ -55,6 +55,9 @@ func New(opts Options) (*Manager, error) {
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
 	}
+	if opts.Leniency.HoldSubscriptions {
+		m.stopped.Go(func() { m.everyInterval(m.retryHeldSubscriptions) })
+	}
 	if opts.RecheckTick > 0 {
 		m.stopped.Go(m.recheckLoop)
 	}

@@ -47,6 +47,20 @@ func TestStatus(t *testing.T) {
 	})
 }
 
+func TestRepeatedSubscriptionGetsOnlyReadableStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const version = "$SYS/broker/version"
+		b := newBroker(t, meta, ruled(rulesOf(t, "topic read "+version)))
+		b.m.SetStatus(map[string]string{"$SYS/broker/uptime": "1 seconds", version: "v"})
+		cl, _ := b.connect(mqtt.V5, "monitor")
+		for range 2 {
+			cl.subscribe("$SYS/#", 0)
+			cl.wantRetained(version, "v", 0)
+			cl.nothing()
+		}
+	})
+}
+
 func TestStatusChangesRightAfterSuback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "$SYS/broker/uptime"

@@ -17,6 +17,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 	if err := p.Decode(c.version, h.Flags, body); err != nil {
 		return err
 	}
+	c.takeTurn()
+	defer c.endTurn()
 	subs := make([]*subscription, len(p.Filters))
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
 	w := &suback{c: c, pending: 1, subs: subs, Suback: mqtt.Suback{Type: mqtt.SUBACK, PacketID: p.PacketID, Codes: codes}}
@@ -39,14 +41,29 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 	if c.authz.remote != nil {
 		c.authz.authorizeSubscribe(subs, codes)
 	}
-	c.grantAll(&p, w)
+
+	places := make([]int, 0, len(subs))
+	for i, s := range subs {
+		if s != nil {
+			places = append(places, i)
+		}
+	}
+	c.grantAll(w, places, func(i int) {
+		full := c.whyMustWait(subs[i])
+		if full == nil {
+			full = c.grant(w, i, p.Filters[i].Filter)
+		}
+		if full != nil {
+			c.hold(w, i, full)
+		}
+	})
 	w.complete(-1, nil)
 	return nil
 }
 
-// grantAll activates and stores the subscriptions in w. Lowering a subscription to QoS 0 ends its
-// backlog, so those filters come last, and share one handover.
-func (c *Client) grantAll(p *mqtt.Subscribe, w *suback) {
+// grantAll calls grant for the subscriptions at the given places in w. Lowering a subscription to
+// QoS 0 ends its backlog, so those filters come last, and share one handover.
+func (c *Client) grantAll(w *suback, places []int, grant func(i int)) {
 	c.changeMu.Lock()
 	if c.isLive() { // finished records must not count against the new subscriptions
 		c.out.retireEnded()
@@ -55,17 +72,15 @@ func (c *Client) grantAll(p *mqtt.Subscribe, w *suback) {
 
 	var lowered subscriptionSet
 	var postponed []int
-	for i, s := range w.subs {
-		if s == nil {
-			continue
-		}
+	for _, i := range places {
+		s := w.subs[i]
 		if old := c.subscription(s.name()); old != nil && old.hasBacklog() && s.QoS == 0 {
 			lowered.put(old)
 		}
 		if lowered.find(s.name()) != nil { // if a filter is repeated, its last options still win
 			postponed = append(postponed, i)
 		} else {
-			c.grant(p, w, i)
+			grant(i)
 		}
 	}
 
@@ -74,22 +89,34 @@ func (c *Client) grantAll(p *mqtt.Subscribe, w *suback) {
 		if err != nil {
 			w.Codes[i] = c.storeCode(err, msgSubscriptionRefused)
 		} else {
-			c.grant(p, w, i)
+			grant(i)
 		}
 	}
 }
 
-func (c *Client) grant(p *mqtt.Subscribe, w *suback, i int) {
+// grant activates and stores one subscription in w. It returns an error only if the subscription
+// should wait for room on the disk; see subscribe_held.go. filter is its name in the log.
+func (c *Client) grant(w *suback, i int, filter []byte) (full error) {
 	s := w.subs[i]
+	var previous *subscription
+	if c.mayHoldSubscriptions() {
+		previous = c.copySubscription(s.name())
+	}
 	if code := c.route(s); code != mqtt.Success {
 		w.Codes[i] = code
-		return
+		return nil
 	}
+
 	w.Codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
-	c.writeSubscription(s, w, uint64(i))
-	if c.m.opts.LogSubscriptions {
-		c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(p.Filters[i].Filter), "qos", s.QoS)
+	if c.mayHoldSubscriptions() {
+		full = c.writeUnlessFull(w, i, previous)
+	} else {
+		c.writeSubscription(s, w, w, uint64(i))
 	}
+	if full == nil && c.m.opts.LogSubscriptions {
+		c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(filter), "qos", s.QoS)
+	}
+	return full
 }
 
 // newSubscription validates one filter of a SUBSCRIBE. If it returns no subscription, the reason
@@ -224,8 +251,8 @@ func (c *Client) checkSubscriptionQuotaLocked(s *subscription) *mqtt.Error {
 	return nil
 }
 
-// writeSubscription stores s if the session is persistent.
-func (c *Client) writeSubscription(s *subscription, w *suback, i uint64) {
+// writeSubscription stores s if the session is persistent. done must pass the result on to w.
+func (c *Client) writeSubscription(s *subscription, w *suback, done store.Completion, i uint64) {
 	if c.expiry == 0 {
 		return
 	}
@@ -233,18 +260,23 @@ func (c *Client) writeSubscription(s *subscription, w *suback, i uint64) {
 	defer c.changeMu.Unlock()
 	c.mu.Lock()
 	w.pending++
-	var upgrade *store.Change
-	if s.QoS == 2 && c.out.window.Len() > 0 {
-		// Record the unacknowledged QoS 1 messages first. Otherwise, after a crash, they could be
-		// mistaken for QoS 2 deliveries that have already started (store.Session.Sent2).
-		upgrade = c.out.progress.buildChangeLocked()
-	}
+	upgrade := c.buildUpgradeLocked(s)
 	c.mu.Unlock()
 	if upgrade != nil {
 		c.m.opts.Store.Change(upgrade, nil, 0)
 	}
 	c.storeRewind(s)
-	c.m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()}, w, i)
+	c.m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()}, done, i)
+}
+
+// buildUpgradeLocked returns the change that records the unacknowledged QoS 1 messages if s has
+// QoS 2, or nil. After a crash, they could otherwise be mistaken for QoS 2 deliveries that have
+// already started (store.Session.Sent2).
+func (c *Client) buildUpgradeLocked(s *subscription) *store.Change {
+	if s.QoS < 2 || c.out.window.Len() == 0 {
+		return nil
+	}
+	return c.out.progress.buildChangeLocked()
 }
 
 // suback is a SUBACK or UNSUBACK that waits for the store.
@@ -254,6 +286,10 @@ type suback struct {
 	subs    []*subscription // the added or removed subscriptions; nil for a refused filter
 	pending int             // unfinished changes, plus one for the reader goroutine; c.mu guards it
 	marker  *markerRequest  // nil unless the SUBSCRIBE names CaughtUpTopic
+
+	// The filters that wait for room on the disk, and what the packet is charged meanwhile.
+	held     int
+	heldSize int64
 }
 
 // Appended implements store.Completion.
@@ -289,7 +325,7 @@ func (w *suback) complete(i int, err error) {
 	}
 	for i, s := range w.subs {
 		if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
-			w.c.out.sendStatusLocked(s, status)
+			w.sendStatusLocked(s, status)
 		}
 	}
 	if w.marker != nil {
@@ -299,6 +335,17 @@ func (w *suback) complete(i int, err error) {
 	if w.marker != nil || len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() {
 		w.c.schedule()
 	}
+}
+
+// sendStatusLocked sends the $SYS values for the granted request s.
+func (w *suback) sendStatusLocked(s *subscription, status []store.Record) {
+	if w.heldSize > 0 && w.c.subs.find(s.name()) == nil { // it has ended while other filters waited
+		return
+	}
+	if s.replaces { // only the subscription in the set follows the permissions
+		w.c.authz.limitToReadableLocked(s)
+	}
+	w.c.out.sendStatusLocked(s, status)
 }
 
 // failed rolls back a subscription that the store rejected. If the rejected change was meant to
@@ -325,4 +372,17 @@ func (c *Client) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.subs.find(filter)
+}
+
+// copySubscription returns the current options of the subscription with the given filter, or nil.
+func (c *Client) copySubscription(filter string) *subscription {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.subs.find(filter)
+	if s == nil {
+		return nil
+	}
+	options := s.copyRequest()
+	options.replay = s.replay
+	return options
 }

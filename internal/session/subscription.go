@@ -48,6 +48,14 @@ func (s *subscription) takeOptionsLocked(next *subscription) {
 	s.retainHandling = next.retainHandling
 }
 
+// copyRequest returns s as SUBSCRIBE has asked for it, without the state of its routing.
+func (s *subscription) copyRequest() *subscription {
+	request := &subscription{share: s.share, history: s.history}
+	request.Filter, request.Target = s.Filter, s.Target
+	request.takeOptionsLocked(s)
+	return request
+}
+
 func (s *subscription) stored() store.Subscription {
 	return store.Subscription{
 		Filter:            s.name(),

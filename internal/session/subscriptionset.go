@@ -13,8 +13,8 @@ type subscriptionSet struct {
 	all   []*subscription // in no particular order
 	index *subIndex       // built on demand, and reset by most changes
 	ended *store.EndedFilters
-	// large is nil until there is an ended filter or more than a few subscriptions, because even
-	// the smallest map is as large as a subscription.
+	// large is nil until there is an ended filter, a held subscription or more than a few
+	// subscriptions, because even the smallest map is as large as a subscription.
 	large *largeSet
 }
 
@@ -23,6 +23,7 @@ type largeSet struct {
 	places map[string]int // the index in subscriptionSet.all of each subscription.name
 	size   int64
 	sorted *sortedSubscriptions // built on demand, and then kept up to date
+	held   *heldSubscriptions   // once set, it stays until the connection ends
 }
 
 const fewSubscriptions = 8
@@ -58,11 +59,41 @@ func (set *subscriptionSet) size() (bytes int64) {
 }
 
 func (set *subscriptionSet) makeLarge() {
-	set.large = &largeSet{places: map[string]int{}, size: set.size()}
+	set.large = &largeSet{places: map[string]int{}, size: set.size(), held: set.held()}
 	for i, s := range set.all {
 		set.large.places[s.name()] = i
 	}
 }
+
+// held returns the requests that wait for room on the disk, or nil if there have never been any.
+func (set *subscriptionSet) held() *heldSubscriptions {
+	if set.large == nil {
+		return nil
+	}
+	return set.large.held
+}
+
+// makeHeld is like held, but creates the result if necessary. The caller then has its turn.
+func (set *subscriptionSet) makeHeld() *heldSubscriptions {
+	if set.large == nil {
+		set.makeLarge()
+	}
+	if set.large.held == nil {
+		set.large.held = &heldSubscriptions{turn: make(chan struct{}, 1)}
+		set.large.held.turn <- struct{}{}
+	}
+	return set.large.held
+}
+
+// heldSize estimates the bytes of heap that the held subscriptions occupy.
+func (set *subscriptionSet) heldSize() int64 {
+	if h := set.held(); h != nil {
+		return h.size
+	}
+	return 0
+}
+
+func (set *subscriptionSet) hasHeld() bool { return set.held() != nil && set.held().filters > 0 }
 
 func (set *subscriptionSet) placeOf(name string) int {
 	if set.large == nil {
@@ -142,7 +173,7 @@ func (set *subscriptionSet) removeEnded(finishedBelow func(store.Queue) int64) (
 	for _, e := range retired {
 		set.large.size -= subscriptionSize(e.Filter)
 	}
-	if set.ended == nil && len(set.all) <= fewSubscriptions {
+	if set.ended == nil && len(set.all) <= fewSubscriptions && set.held() == nil {
 		set.large = nil
 	}
 	return retired

@@ -19,9 +19,11 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
 	w := &suback{c: c, pending: 1, Suback: mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: p.PacketID, Codes: codes}}
 
+	held := c.takeTurn()
+	defer c.endTurn()
 	var ending subscriptionSet
 	for i, f := range p.Filters {
-		canceled := string(f) == CaughtUpTopic && c.out.order.cancelMarker()
+		canceled := (string(f) == CaughtUpTopic && c.out.order.cancelMarker()) || c.unsubscribeHeld(held, string(f))
 		if !c.collectEnding(string(f), &ending) && !canceled {
 			codes[i] = mqtt.NoSubscriptionExisted
 		} else if c.m.opts.LogSubscriptions {
@@ -35,6 +37,18 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 	}
 	w.complete(-1, err)
 	return nil
+}
+
+// unsubscribeHeld cancels the waiting requests for a filter, and reports whether there were any.
+func (c *Client) unsubscribeHeld(h *heldSubscriptions, filter string) bool {
+	if shared, isQueue := topic.ExpandQueue(filter); isQueue && c.m.opts.QueuePrefix {
+		filter = shared
+	}
+	if h.whyHeld(filter) == nil {
+		return false
+	}
+	c.cancelHeld(h, func(name string) bool { return name == filter })
+	return true
 }
 
 // collectEnding adds the subscription that a filter of UNSUBSCRIBE names to ending, and reports

@@ -18,7 +18,7 @@ type Sessions interface {
 	// called. The store does not use c after Change returns.
 	//
 	// A client ID may be any UTF-8 string of up to 65,535 bytes. If another node owns the session,
-	// the change is rejected with ErrTakenOver.
+	// the change is rejected with ErrTakenOver. ErrFull is reported before Change returns.
 	Change(c *Change, done Completion, token uint64)
 
 	// Connect starts or resumes the session of c.Client and makes this node the only owner of the

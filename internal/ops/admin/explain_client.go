@@ -158,7 +158,9 @@ func (e *explainer) checkSubscription() bool {
 			return true
 		}
 	}
-	switch {
+	switch held := e.heldFilter(); {
+	case held != "":
+		return e.stopAtHeldFilter(held)
 	case denied != "":
 		return e.explainDeniedRead(denied)
 	case refused != nil:
@@ -205,6 +207,23 @@ func (e *explainer) refusedSubscription() *nodeEvent {
 	})
 }
 
+// heldFilter is like refusedSubscription for a subscription that waits for room on the disk.
+func (e *explainer) heldFilter() string {
+	if c := e.a.opts.Sessions.Client(e.id); c != nil {
+		for _, filter := range c.HeldFilters() {
+			if e.topic == "" || (&Filter{Filter: filter}).matches(e.topic, e.id) {
+				return filter
+			}
+		}
+	}
+	return ""
+}
+
+func (e *explainer) stopAtHeldFilter(filter string) bool {
+	return e.stop(fmt.Sprintf("the client's subscription to %q is waiting, because the disk is full", filter),
+		"free disk space; rocketmqtt status shows what takes it up. The subscription then begins by itself")
+}
+
 func (e *explainer) stopAtSubscription(refused *nodeEvent) bool {
 	why, remedy := describeRefusal(refused, fmt.Sprintf("read %q", refused.details.filter))
 	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.when(refused), why), remedy)
@@ -216,6 +235,9 @@ func (e *explainer) checkRefusals() bool {
 	c := e.client.Connection
 	if c == nil {
 		return true
+	}
+	if held := e.heldFilter(); held != "" {
+		return e.stopAtHeldFilter(held)
 	}
 	if ev := e.refusedSubscription(); ev != nil && ev.last.After(c.Since) &&
 		!slices.ContainsFunc(e.client.Filters, func(f Filter) bool { return f.Filter == ev.details.filter }) {

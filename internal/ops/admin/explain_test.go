@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -226,6 +227,31 @@ func TestExplainFullDisk(t *testing.T) {
 		e, err := n.Cluster().Explain(t.Context(), "fleet/7/set", "", "")
 		if err != nil || e.Cause != "this node is not accepting messages: the disk is full: 1 byte is free" || e.Remedy != "free space" {
 			t.Errorf("%+v, %v", e, err)
+		}
+	})
+}
+
+// fullStore claims that the disk is full.
+type fullStore struct{ store.Store }
+
+// Accepting implements store.Store.
+func (fullStore) Accepting() error { return store.ErrFull }
+
+func TestExplainHeldSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
+			o.Store, o.Leniency = fullStore{o.Store}, session.Lenient()
+		}})
+		n.Connect("7", mqtttest.Persistent).MustSend(mqtttest.Subscription(1, 1, "fleet/7/+"))
+		n.Connect("back end").Publish("fleet/7/set", "on", 1)
+		for _, topic := range []string{"", "fleet/7/set"} {
+			if got := explain(t, n, topic, "7"); !strings.HasSuffix(got, `"fleet/7/+" is waiting, because the disk is full`) {
+				t.Error(got)
+			}
+		}
+		events := admintest.Events(t, n.Admin(), admin.EventQuery{Client: "7"}).Events
+		if len(events) != 1 || events[0].What != "subscription delayed" || events[0].Reason != "the store is full" {
+			t.Errorf("%+v", events)
 		}
 	})
 }
