@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -70,7 +71,7 @@ func (c *Client) savePositions(ch *store.Change) {
 			open = append(open, e.At)
 		}
 	}
-	c.m.opts.SavePositions(c.id, filters, ch.Cursor, open)
+	c.m.opts.SavePositions(c.id, filters, ch.Cursor, slices.Compact(open)) // copies follow each other
 }
 
 // detached is the store.Completion for the last session change of a connection. It publishes the

@@ -23,8 +23,12 @@ type delivery struct {
 	group  string   // the shared subscription that the message came through, if any
 	p2p    bool     // only the p2p subscription matches
 
+	unidentified bool       // a subscription of the client without an identifier matches
+	copy         store.Copy // the subscriptions that the packet is for
+	copies       []delivery // sent instead of this packet, if any; valid as long as ids. See copies.go.
+
 	retained bool // a retained message that is sent for a new subscription
-	unsent   bool // counted in orderingState.unsentQoS2
+	unsent   bool // counted in orderingState.unsent
 
 	withPublisher bool // a matching subscription asks for the publisher; see provenance.go
 	forbiddenQoS  byte // the highest QoS among the subscriptions that may not read the message
@@ -47,7 +51,7 @@ func (out *sender) postponeLocked(rec *store.Record, d *delivery, id uint16) pen
 	} else {
 		b.rec = rec.Keep()
 	}
-	b.ids, b.rec.Order.Time = slices.Clone(d.ids), out.env.storeTimeOf(rec)
+	b.ids, b.copies, b.rec.Order.Time = slices.Clone(d.ids), nil, out.env.storeTimeOf(rec)
 	return b
 }
 
@@ -76,8 +80,12 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 	case d.qos > 0:
 		out.deliverLive(rec, &d)
 	case out.cursors.hadPassed(rec.Position): // QoS 0 means at most once
-	case !out.order.holdLiveLocked(rec, &d, subs):
-		out.sendQoS0(rec, &d)
+	default:
+		for packet := range d.packets() {
+			if !out.order.holdLiveLocked(rec, packet, subs) {
+				out.sendQoS0(rec, packet)
+			}
+		}
 	}
 }
 
@@ -99,9 +107,18 @@ func (out *sender) spellingLocked(rec *store.Record, group string) *store.Record
 
 // merge applies the rule to rec and the subscriptions that match it.
 func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d delivery, result selection) {
-	d.ids = out.ids[:0]
+	if out.merged.p != nil {
+		d.ids = out.merged.p.ids[:0]
+	}
 	result = d.apply(rec, subs, out.subs.ended, out.origin, out.retained.sentEarly)
-	out.ids = d.ids
+	if len(d.ids) == 0 {
+		return d, result
+	}
+
+	out.merged.edit().ids = d.ids
+	if (len(d.ids) > 1 || d.unidentified) && out.sendsCopies() {
+		d.copies = out.splitLocked(rec, subs, d.ids)
+	}
 	return d, result
 }
 
@@ -123,6 +140,9 @@ func (out *sender) selectRetainedLocked(rec *store.Record, s *subscription) (d d
 		out.drop(rec, drop.Denied)
 	}
 	d.retained = true
+	if out.sendsCopies() { // a resend must not go to the other matching subscriptions
+		d.copy = store.CopyFor(s.ID)
+	}
 	return d, result == selected
 }
 
@@ -188,7 +208,7 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if out.dropIfExpired(rec) || !out.writer.fits(rec, d) {
 		return
 	}
-	e := inflight.Entry{Inflight: store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained}}
+	e := inflight.Entry{Inflight: store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained, Copy: d.copy}}
 	out.progress.trackLocked(&e, rec.Topic)
 	id := out.window.Add(e, out.window.limit)
 	if receipt.IsMarked(rec) {
@@ -204,9 +224,13 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 
 // writeOrHoldLocked sends a message that is in the window, unless it has to wait for older ones.
 func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) {
-	if d.qos == 2 {
+	switch {
+	// A resend has no entry if the client has acknowledged its packet ID in the meantime.
+	case len(d.copies) > 0 && out.window.Get(id) != nil:
+		out.writeCopiesLocked(rec, d, *out.window.Get(id))
+	case d.qos == 2:
 		out.qos2.writeLocked(rec, d, id)
-	} else {
+	default:
 		out.order.writeLocked(rec, d, id)
 	}
 }
@@ -294,8 +318,9 @@ func (out *sender) isRevokedLocked(b *pendingDelivery, e *inflight.Entry) bool {
 func (out *sender) sharedDeliveryLocked(rec *store.Record, s *router.Subscription, group string) delivery {
 	d := delivery{qos: min(s.QoS, rec.QoS), retain: s.RetainAsPublished && rec.Retain, group: group, withPublisher: s.WithPublisher}
 	if s.ID != 0 {
-		out.ids = append(out.ids[:0], s.ID)
-		d.ids = out.ids
+		buffers := out.merged.edit()
+		buffers.ids = append(buffers.ids[:0], s.ID)
+		d.ids = buffers.ids
 	}
 	return d
 }

@@ -163,7 +163,9 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 	if d := b.out.importedDeliveryLocked(rec); d.qos > 0 {
 		b.out.send(rec, &d)
 	} else {
-		b.out.writeQoS0Locked(rec, &d)
+		for c := range d.packets() {
+			b.out.writeQoS0Locked(rec, c)
+		}
 	}
 	b.out.releasePayloadsLocked()
 	return true
@@ -178,7 +180,12 @@ func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	for _, s := range out.subs.indexLocked(out.id).shared {
 		matching.withPublisher = matching.withPublisher || (s.WithPublisher && topic.Match(s.Filter, rec.Topic))
 	}
-	return delivery{qos: rec.QoS, retain: rec.Retain, ids: matching.ids, withPublisher: matching.withPublisher}
+	d := delivery{retain: rec.Retain, ids: matching.ids, copies: matching.copies, withPublisher: matching.withPublisher}
+	d.setQoS(rec.QoS)
+	for i := range d.copies {
+		d.copies[i].retain = rec.Retain
+	}
+	return d
 }
 
 // advanceLocked moves b.From and the session's cursor to the first unsent carrier.

@@ -14,7 +14,7 @@ import (
 // message could overtake an older one of its topic in two ways, and is delayed in both:
 //
 //   - The older message has QoS 2 and waits for its record in the store, or for room in the window
-//     of an MQTT 3 client.
+//     of an MQTT 3 client. Or some of its copies wait for room; see copies.go.
 //   - The subscriber lags, so the older message waits in the log, while QoS 0 is delivered live.
 //     The backlog's topics are not known, so this applies to every QoS 0 message with the RETAIN
 //     flag. Other QoS 0 messages are not delayed.
@@ -35,8 +35,9 @@ type ordering struct {
 }
 
 type orderingState struct {
-	unsentQoS2  map[string]unsentQoS2 // by topic
-	unsentBytes int                   // size of those deliveries and the messages behind them
+	unsent      map[string]unsentOnTopic // by topic
+	unsentBytes int                      // size of those deliveries and the messages behind them
+	copies      []pendingDelivery        // the copies of one message that wait for room in the window
 	// QoS 0 messages that wait for the session to catch up
 	backlog       map[store.Queue][]*heldMessage
 	backlogTopics map[string]int // the number of messages in backlog, by topic
@@ -48,14 +49,14 @@ type orderingState struct {
 	marker *marker // waits for the older messages on all topics; see caughtup.go
 }
 
-// unsentQoS2 tracks the QoS 2 deliveries on one topic that have started but have not been sent yet.
-type unsentQoS2 struct {
+// unsentOnTopic tracks the deliveries on one topic that have started but have not been sent yet.
+type unsentOnTopic struct {
 	begun, sent int64
 	held        []heldMessage
 }
 
 // heldMessage is a delivery that waits until a counter reaches the value of its after field. The
-// counter is either unsentQoS2.sent or the offset at which the session is reading the log.
+// counter is either unsentOnTopic.sent or the offset at which the session is reading the log.
 type heldMessage struct {
 	pendingDelivery
 	after int64
@@ -105,26 +106,26 @@ func (o *ordering) discardLocked() {
 	o.state = rare[orderingState]{}
 }
 
-// noteUnsentQoS2Locked registers a QoS 2 delivery that cannot be sent immediately.
-// noteSentQoS2Locked must be called for it later.
-func (o *ordering) noteUnsentQoS2Locked(rec *store.Record, d *delivery) {
+// noteUnsentLocked registers a delivery that cannot be sent immediately.
+// noteSentLocked must be called for it later.
+func (o *ordering) noteUnsentLocked(rec *store.Record, d *delivery) {
 	s := o.state.edit()
 	if d.unsent {
 		return
 	}
-	if s.unsentQoS2 == nil {
-		s.unsentQoS2 = map[string]unsentQoS2{}
+	if s.unsent == nil {
+		s.unsent = map[string]unsentOnTopic{}
 	}
-	t := s.unsentQoS2[rec.Topic]
+	t := s.unsent[rec.Topic]
 	t.begun++
 	s.unsentBytes += heldSize(rec)
-	s.unsentQoS2[rec.Topic], d.unsent = t, true
+	s.unsent[rec.Topic], d.unsent = t, true
 }
 
-// noteSentQoS2Locked notes that a QoS 2 delivery was sent or abandoned, and sends the messages that
-// were waiting for it.
-func (o *ordering) noteSentQoS2Locked(rec *store.Record, d *delivery) {
-	t, found := o.state.get().unsentQoS2[rec.Topic]
+// noteSentLocked notes that a delivery was sent or abandoned, and sends the messages that were
+// waiting for it.
+func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
+	t, found := o.state.get().unsent[rec.Topic]
 	if !d.unsent || !found {
 		return
 	}
@@ -145,16 +146,16 @@ func (o *ordering) noteSentQoS2Locked(rec *store.Record, d *delivery) {
 		o.out.continueDeliveryLocked()
 	}
 	if t.sent == t.begun {
-		delete(s.unsentQoS2, rec.Topic)
+		delete(s.unsent, rec.Topic)
 	} else {
-		s.unsentQoS2[rec.Topic] = t
+		s.unsent[rec.Topic] = t
 	}
 }
 
-// writeLocked sends a QoS 0 or 1 message, or holds it until the unsent QoS 2 messages on its
-// topic have been sent.
+// writeLocked sends a QoS 0 or 1 message, or holds it until the unsent messages on its topic have
+// been sent.
 func (o *ordering) writeLocked(rec *store.Record, d *delivery, id uint16) {
-	t, found := o.state.get().unsentQoS2[rec.Topic]
+	t, found := o.state.get().unsent[rec.Topic]
 	if !found {
 		o.out.writer.write(rec, d, id)
 		return
@@ -166,7 +167,7 @@ func (o *ordering) writeLocked(rec *store.Record, d *delivery, id uint16) {
 	}
 	t.held = append(t.held, h)
 	o.state.edit().unsentBytes += heldSize(rec)
-	o.state.edit().unsentQoS2[h.rec.Topic] = t // this also replaces the key, which must not be lent
+	o.state.edit().unsent[h.rec.Topic] = t // this also replaces the key, which must not be lent
 }
 
 // holdLiveLocked holds a live QoS 0 message that might overtake one in the session's backlog. It

@@ -54,7 +54,7 @@ func (q *qos2Sender) isFullLocked() bool { return q.state.p != nil && q.state.p.
 // startLocked starts a delivery to a persistent session, and schedules the task that records it.
 func (q *qos2Sender) startLocked(rec *store.Record, d *delivery, id uint16) {
 	b := q.out.postponeLocked(rec, d, id)
-	q.out.order.noteUnsentQoS2Locked(rec, &b.delivery)
+	q.out.order.noteUnsentLocked(rec, &b.delivery)
 	s := q.state.edit()
 	s.unrecorded = append(s.unrecorded, b)
 	q.noteStartedLocked(rec.Position)
@@ -87,7 +87,7 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 	s.unrecorded = s.unrecorded[1:]
 	e := q.out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent
-		q.out.order.noteSentQoS2Locked(&b.rec, &b.delivery)
+		q.out.order.noteSentLocked(&b.rec, &b.delivery)
 		q.out.mu.Unlock()
 		return true, true
 	}
@@ -170,13 +170,13 @@ func (q *qos2Sender) noteStartedLocked(p store.Position) {
 func (q *qos2Sender) writeLocked(rec *store.Record, d *delivery, id uint16) {
 	if q.out.version != mqtt.V5 {
 		if w := &q.state.edit().mqtt3; !w.admit(id, q.out.env.opts.Limits.OldSendWindow) {
-			q.out.order.noteUnsentQoS2Locked(rec, d)
+			q.out.order.noteUnsentLocked(rec, d)
 			w.hold(q.out.postponeLocked(rec, d, id))
 			return
 		}
 	}
 	q.out.writer.write(rec, d, id)
-	q.out.order.noteSentQoS2Locked(rec, d)
+	q.out.order.noteSentLocked(rec, d)
 }
 
 // writePendingLocked continues a QoS 2 delivery that had to wait. The message is not sent if the
@@ -186,7 +186,7 @@ func (q *qos2Sender) writePendingLocked(b *pendingDelivery) {
 	if e := q.out.window.Get(b.id); e != nil && !e.Released && !q.out.isRevokedLocked(b, e) {
 		q.writeLocked(&b.rec, &b.delivery, b.id)
 	} else {
-		q.out.order.noteSentQoS2Locked(&b.rec, &b.delivery)
+		q.out.order.noteSentLocked(&b.rec, &b.delivery)
 	}
 }
 

@@ -349,7 +349,13 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 		// a retained message predates its subscription, so merging skips that subscription
 		d.withPublisher = r.out.subs.asksForPublisherLocked(r.out.id, rec.Topic)
 	}
-	d.qos, d.dup = e.QoS, true
+	if e.Copy != store.Whole {
+		d.narrowTo(e.Copy)
+	} else if e.QoS == 2 || e.Retained {
+		d.copies = nil // the client may have received the packet, so further copies would be duplicates
+	}
+	d.setQoS(e.QoS)
+	d.dup = true
 	// A consumer's subscription may have been replaced by one that starts after the message.
 	d.retain = d.retain || e.Retained || (rec.Retain && r.out.consumer() != nil)
 	return d

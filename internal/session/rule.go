@@ -25,8 +25,9 @@ const (
 
 // apply decides whether a session gets rec, given its subscriptions that match the topic and the
 // hash of its client ID. It merges them into d, with the highest QoS and all subscription
-// identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is the QoS that it
-// would have had. sent lists the messages that a subscription has already received.
+// identifiers, each of them once [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is
+// the QoS that it would have had. sent lists the messages that a subscription has already received.
+// If the caller has set d.copy, only those subscriptions count.
 func (d *delivery) apply(
 	rec *store.Record, subs []*router.Subscription, ended *store.EndedFilters, origin uint64, sent []earlyRetained,
 ) (result selection) {
@@ -44,6 +45,7 @@ func (d *delivery) apply(
 
 		switch {
 		case s.Ended || !asks:
+		case !d.copy.Includes(s.ID) && s.Filter != store.P2P:
 		case s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 			// The subscription would get the message twice; see retained_early.go.
@@ -57,8 +59,14 @@ func (d *delivery) apply(
 			d.withPublisher = d.withPublisher || s.WithPublisher
 			if s.ID != 0 {
 				d.ids = append(d.ids, s.ID)
+			} else if s.Filter != store.P2P {
+				d.unidentified = true
 			}
 		}
+	}
+	if len(d.ids) > 1 {
+		slices.Sort(d.ids)
+		d.ids = slices.Compact(d.ids)
 	}
 
 	// The QoS tells the caller whether live delivery or catch-up has to count the denial.

@@ -27,13 +27,19 @@ type sender struct {
 
 	payloads rare[[]store.Position] // the payloads that this client holds in the payloadBudget
 
-	ids     []uint32               // reused for delivery.ids
+	merged  rare[mergeBuffers]
 	matched []*router.Subscription // reused by mergeMatchingLocked
 
 	// These counters may wrap around. See State and waiting.Wait.
 	acked, postponed uint32
 	// a delivery is waiting for room, so an acknowledgment must schedule the task
 	waiting bool
+}
+
+// mergeBuffers is reused for the deliveries to subscriptions that have identifiers.
+type mergeBuffers struct {
+	ids, copyIDs []uint32
+	copies       []delivery
 }
 
 func (out *sender) init(l *link, subs *subscriptionSet, authz *authorizer, retained *retainedDelivery) {
@@ -69,7 +75,7 @@ func (out *sender) freezeLocked() {
 func (out *sender) shrinkLocked() {
 	out.window.Shrink()
 	out.resend.shrinkLocked()
-	out.ids, out.matched = nil, nil
+	out.merged, out.matched = rare[mergeBuffers]{}, nil
 }
 
 // hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].
@@ -109,6 +115,7 @@ func (out *sender) noteCaughtUpLocked() {
 // continueDeliveryLocked resumes the deliveries that were waiting for room. It is called after an
 // acknowledgment, for example.
 func (out *sender) continueDeliveryLocked() {
+	out.order.sendCopiesLocked()
 	if out.waiting {
 		out.waiting = false
 		out.schedule()

@@ -29,10 +29,10 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 }
 
 // releasePayloadsLocked returns the client's payloads to the budget if its connection has written
-// most of them. Otherwise, Drained or a store.Completion triggers another attempt later.
+// most of them. Otherwise, Drained, an acknowledgment or a store.Completion tries again later.
 func (out *sender) releasePayloadsLocked() {
 	held := out.payloads.get()
-	if len(held) == 0 || (!out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.conn.Full())) {
+	if len(held) == 0 || (!out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full())) {
 		return
 	}
 	out.env.payloads.release(held)

@@ -226,6 +226,7 @@ type Inflight struct {
 	PacketID uint16
 	QoS      byte // the QoS of the delivery
 	Released bool // PUBREC has arrived, so only PUBREL and PUBCOMP remain
+	Copy     Copy
 	At       Position
 	Group    string // "$share/name/filter" if delivered through a shared subscription
 	// Retained is true for a retained message that was sent for a new subscription. Such a delivery

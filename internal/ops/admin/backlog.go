@@ -109,7 +109,7 @@ func (c *backlogCount) note(err error) {
 }
 
 func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) error {
-	for _, in := range missed.Inflight {
+	for _, in := range missed.InflightMessages() {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -47,7 +47,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 }
 
 func (e *exporter) writeInflight(r *session.Stored) error {
-	for _, in := range inResendOrder(r.Inflight) {
+	for _, in := range inResendOrder(r.InflightMessages()) {
 		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID}
 		written, err := false, error(nil)
 		if !in.Released {

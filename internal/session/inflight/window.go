@@ -57,18 +57,30 @@ func (w *Window) Add(e Entry, limit int) uint16 {
 	if w.used >= min(limit, 65535) {
 		return 0
 	}
+	e.PacketID = w.nextID()
+	w.put(e)
+	return e.PacketID
+}
+
+// AddCopy inserts a modified copy of an entry under a new packet ID, and returns that ID. The copy
+// has the same place in the order. The window must have fewer than 65,535 entries.
+func (w *Window) AddCopy(e Entry) uint16 {
+	e.PacketID = w.nextID()
+	w.slots[w.index(e.PacketID)] = e
+	w.used++
+	return e.PacketID
+}
+
+func (w *Window) nextID() uint16 {
 	if w.used >= len(w.slots) {
 		w.grow(2 * len(w.slots))
 	}
 	for {
 		w.last++
 		if w.last != 0 && w.slots[w.index(w.last)].PacketID == 0 {
-			break
+			return w.last
 		}
 	}
-	e.PacketID = w.last
-	w.put(e)
-	return e.PacketID
 }
 
 // Restore inserts e under its existing packet ID, as the newest entry.
@@ -121,7 +133,7 @@ func (w *Window) InOrder() []Entry {
 			all = append(all, w.slots[i])
 		}
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.order, b.order) })
+	slices.SortFunc(all, func(a, b Entry) int { return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.Copy, b.Copy)) })
 	return all
 }
 

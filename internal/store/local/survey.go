@@ -182,8 +182,8 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 			v.subscribe(h, from, ended.Condition(sess.Client, sub, wants), filters...)
 		}
 	}
-	for i := range sess.Inflight {
-		if in := &sess.Inflight[i]; !in.Released {
+	for _, in := range sess.InflightMessages() {
+		if !in.Released {
 			h.inflight = append(h.inflight, in.At)
 		}
 	}

@@ -170,7 +170,7 @@ func (s *Script) list(qos byte) []store.Inflight {
 		if s.Rng.IntN(3) == 0 {
 			in.Group = s.group()
 		} else {
-			in.Retained = s.Rng.IntN(4) == 0
+			in.Retained, in.Copy = s.Rng.IntN(4) == 0, store.Copy(id)<<26
 		}
 		out = append(out, in)
 	}

@@ -123,6 +123,7 @@ func (d *Decoder) message() store.Inflight {
 	f := d.Uint()
 	return store.Inflight{
 		PacketID: d.uint16(), QoS: byte(f & 3), Released: f&4 != 0, Retained: f&8 != 0, At: d.position(), Group: d.String(),
+		Copy: store.Copy(f >> 4), //nolint:gosec // higher bits are unknown flags
 	}
 }
 
@@ -162,7 +163,8 @@ func appendInflight(b []byte, list []store.Inflight) []byte {
 }
 
 func appendMessage(b []byte, f *store.Inflight) []byte {
-	b = binary.AppendUvarint(b, uint64(f.QoS&3)|bit(f.Released, 4)|bit(f.Retained, 8))
+	// Copy is stored among the flags, because older versions ignore unknown flags.
+	b = binary.AppendUvarint(b, uint64(f.QoS&3)|bit(f.Released, 4)|bit(f.Retained, 8)|uint64(f.Copy)<<4)
 	b = binary.AppendUvarint(b, uint64(f.PacketID))
 	b = appendPosition(b, &f.At)
 	return AppendString(b, f.Group)

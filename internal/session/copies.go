@@ -1,0 +1,170 @@
+package session
+
+import (
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// With Leniency.CopyPerIdentifier, a message that matches subscriptions with different identifiers
+// is sent once for each of them [MQTT-3.3.4-5]. All copies enter the send window together, so the
+// stored progress passes the message only when it lists every copy that is not acknowledged. The
+// copies for which the client has no room yet wait in memory.
+//
+// A QoS 2 message of a persistent session is not split. Each copy would need its own Send2 change,
+// and after a crash between two of them, store.Session.Sent2 would keep the second from starting.
+
+// maxCopies limits the packets for one message. The last one carries the remaining identifiers.
+const maxCopies = 16
+
+// sendsCopies reports whether the client gets a packet for each identifier. An MQTT 3 client can
+// resume a session that has identifiers, but never sees them.
+func (out *sender) sendsCopies() bool {
+	return out.policy.lenient.CopyPerIdentifier && out.version == mqtt.V5
+}
+
+// splitLocked applies the rule again for each of the given identifiers, which are sorted, so that
+// each copy has the QoS and the options of its own subscriptions [MQTT-3.3.4-2]. The result is
+// valid until the next merge.
+func (out *sender) splitLocked(rec *store.Record, subs []*router.Subscription, ids []uint32) []delivery {
+	buffers := out.merged.edit()
+	copies := buffers.copies[:0]
+	unused := slices.Grow(buffers.copyIDs[:0], len(subs))
+	buffers.copyIDs = unused
+	limit := min(maxCopies, math.MaxUint16-out.window.Len()) // each copy needs a packet ID
+
+	// The first round is for the subscriptions without an identifier.
+	for i := -1; i < len(ids) && len(copies) < limit; i++ {
+		var id uint32
+		if i >= 0 {
+			id = ids[i]
+		}
+		c := delivery{copy: store.CopyFor(id), ids: unused}
+		if len(copies) == limit-1 {
+			c.copy = store.CopyFrom(id)
+		}
+		// The implicit p2p subscription raises the QoS of every copy, but gets none of its own.
+		if c.apply(rec, subs, out.subs.ended, out.origin, out.retained.sentEarly) == selected && !c.p2p {
+			copies, unused = append(copies, c), c.ids[len(c.ids):]
+		}
+	}
+	buffers.copies = copies
+	return copies
+}
+
+// packets yields the copies of d, or d itself if it has none.
+func (d *delivery) packets() iter.Seq[*delivery] {
+	return func(yield func(*delivery) bool) {
+		if len(d.copies) == 0 {
+			yield(d)
+		}
+		for i := range d.copies {
+			if !yield(&d.copies[i]) {
+				return
+			}
+		}
+	}
+}
+
+// setQoS overrides the result of the rule, for a message whose QoS was decided earlier.
+func (d *delivery) setQoS(qos byte) {
+	d.qos = qos
+	for i := range d.copies {
+		d.copies[i].qos = qos
+	}
+}
+
+// narrowTo reduces the delivery of a whole message to a copy that was sent earlier.
+func (d *delivery) narrowTo(sent store.Copy) {
+	if i := slices.IndexFunc(d.copies, func(c delivery) bool { return c.copy == sent }); i >= 0 {
+		*d = d.copies[i]
+		return
+	}
+
+	// The subscription has changed or ended, this node sends no copies, or the message is retained.
+	d.copies = nil
+	d.ids = slices.DeleteFunc(d.ids, func(id uint32) bool { return !sent.Includes(id) })
+	if id, only := sent.Only(); only && id != 0 {
+		d.ids = append(d.ids[:0], id)
+	}
+}
+
+// writeCopiesLocked replaces the entry of a whole message in the window with an entry for each
+// copy, and sends the copies for which the client has room.
+func (out *sender) writeCopiesLocked(rec *store.Record, d *delivery, whole inflight.Entry) {
+	var waiting []pendingDelivery
+	reusesID := true
+	for i := range d.copies {
+		c := &d.copies[i]
+		if c.qos == 0 {
+			if !d.dup { // QoS 0 means at most once
+				out.order.writeLocked(rec, c, 0)
+			}
+			continue
+		}
+
+		e := whole
+		e.QoS, e.Copy, c.dup = c.qos, c.copy, d.dup
+		if reusesID {
+			*out.window.Get(e.PacketID), reusesID = e, false
+		} else {
+			e.PacketID = out.window.AddCopy(e)
+		}
+
+		switch {
+		case out.countUnacknowledgedLocked() <= out.window.limit || e.PacketID == whole.PacketID: // [MQTT-3.3.4-9]
+			out.writeOrHoldLocked(rec, c, e.PacketID)
+		case len(waiting) == 0:
+			waiting = append(waiting, out.postponeLocked(rec, c, e.PacketID))
+		default: // shares the first one's copy of the record
+			b := waiting[0]
+			b.delivery, b.id = *c, e.PacketID
+			b.ids = slices.Clone(c.ids)
+			waiting = append(waiting, b)
+		}
+	}
+	out.order.holdCopiesLocked(waiting)
+}
+
+// holdCopiesLocked keeps the copies of a message until the client has room for them. They overfill
+// the window, so no other QoS 1 or 2 delivery starts before they are sent. The last one counts as
+// unsent, which holds back the QoS 0 messages on their topic.
+func (o *ordering) holdCopiesLocked(copies []pendingDelivery) {
+	if len(copies) > 0 {
+		last := &copies[len(copies)-1]
+		o.noteUnsentLocked(&last.rec, &last.delivery)
+		o.state.edit().copies = copies
+	}
+}
+
+func (o *ordering) holdsCopiesLocked() bool { return o.state.p != nil && len(o.state.p.copies) > 0 }
+
+// sendCopiesLocked sends the held copies for which acknowledgments have made room.
+func (o *ordering) sendCopiesLocked() {
+	for o.holdsCopiesLocked() {
+		s := o.state.edit()
+		b := s.copies[0]
+		hasRoom := o.out.countUnacknowledgedLocked()-len(s.copies) < o.out.window.limit
+		// If an older message on the topic is unsent, so is the first copy, whose acknowledgment
+		// leads to another call.
+		t := s.unsent[b.rec.Topic]
+		if !hasRoom || t.begun-t.sent > 1 {
+			return
+		}
+
+		s.copies = s.copies[1:]
+		if len(s.copies) == 0 {
+			s.copies = nil
+		}
+		if e := o.out.window.Get(b.id); e != nil && !e.Released && !o.out.isRevokedLocked(&b, e) {
+			o.out.writer.write(&b.rec, &b.delivery, b.id)
+		}
+		o.noteSentLocked(&b.rec, &b.delivery)
+		o.out.releasePayloadsLocked()
+	}
+}
