@@ -71,7 +71,8 @@ func (c *Client) savePositions(ch *store.Change) {
 			open = append(open, e.At)
 		}
 	}
-	c.m.opts.SavePositions(c.id, filters, ch.Cursor, slices.Compact(open)) // copies follow each other
+	open = slices.Compact(open) // the copies of a message follow each other
+	c.m.opts.SavePositions(c.id, filters, ch.Cursor, open)
 }
 
 // detached is the store.Completion for the last session change of a connection. It publishes the

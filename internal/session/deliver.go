@@ -25,7 +25,7 @@ type delivery struct {
 
 	unidentified bool       // a subscription of the client without an identifier matches
 	copy         store.Copy // the subscriptions that the packet is for
-	copies       []delivery // sent instead of this packet, if any; valid as long as ids. See copies.go.
+	copies       []delivery // sent in its place, if any; valid as long as ids; see copies.go
 
 	retained bool // a retained message that is sent for a new subscription
 	unsent   bool // counted in orderingState.unsent

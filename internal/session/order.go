@@ -37,7 +37,7 @@ type ordering struct {
 type orderingState struct {
 	unsent      map[string]unsentOnTopic // by topic
 	unsentBytes int                      // size of those deliveries and the messages behind them
-	copies      []pendingDelivery        // the copies of one message that wait for room in the window
+	copies      []pendingDelivery        // the copies of one message that wait for room
 	// QoS 0 messages that wait for the session to catch up
 	backlog       map[store.Queue][]*heldMessage
 	backlogTopics map[string]int // the number of messages in backlog, by topic

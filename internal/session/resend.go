@@ -352,7 +352,7 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 	if e.Copy != store.Whole {
 		d.narrowTo(e.Copy)
 	} else if e.QoS == 2 || e.Retained {
-		d.copies = nil // the client may have received the packet, so further copies would be duplicates
+		d.copies = nil // further copies would be duplicates, or go to the wrong subscriptions
 	}
 	d.setQoS(e.QoS)
 	d.dup = true
