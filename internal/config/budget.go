@@ -40,9 +40,11 @@ func (l *loader) completeMemory() {
 				size(c.Process.MemoryLimit))
 		}
 	}
+	const noPacketLimit = 1<<28 - 1
+	c.Connections.MaxPacketIsDirective = l.isDirective("maxPacketSizeInByte") && c.Connections.MaxPacket < noPacketLimit
 	if !l.isSet("maxPacketSizeInByte") {
 		l.derivePacketLimit(b.DefaultPacket)
-	} else if int64(c.Connections.MaxPacket) > b.Packet && c.Connections.MaxPacket < 1<<28-1 {
+	} else if int64(c.Connections.MaxPacket) > b.Packet && c.Connections.MaxPacket < noPacketLimit {
 		l.warn("%s=%d: packets larger than %s are rejected, because memoryLimit is %s", l.withSource("maxPacketSizeInByte"),
 			c.Connections.MaxPacket, size(b.Packet), size(c.Process.MemoryLimit))
 	}

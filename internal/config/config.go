@@ -129,6 +129,8 @@ type Connections struct {
 	ConnectTimeout time.Duration // time allowed for a client to send its complete CONNECT
 	WebSocketPing  time.Duration // Never means no pings
 	MaxPacket      int           // largest packet that a client may send, in bytes
+	// MaxPacket comes from mosquitto's max_packet_size, which lenientMqtt does not change.
+	MaxPacketIsDirective bool
 	// sending of PUBLISH packets pauses when a connection has more than this many bytes queued
 	HighWater int
 	LowWater  int // sending resumes when the queued bytes fall to this level

@@ -103,7 +103,8 @@ func connectionKeys() []Key {
 		key(ConnectConf, "maxPacketSizeInByte", "", sizeInts(1024, 1<<28-1),
 			func(c *Config) *int { return &c.Connections.MaxPacket },
 			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+
-				"0x95. Default: about 1% of memoryLimit, from 1MB to 4032KB, which is the most that RocketMQ accepts. "+
+				"0x95. With lenientMqtt, a larger PUBLISH is skipped instead. "+
+				"Default: about 1% of memoryLimit, from 1MB to 4032KB, which is the most that RocketMQ accepts. "+
 				"The Java proxy's default is 65536.", java, javaDefault("65536"),
 			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
 				"the Java proxy leaves the connection open but stops responding"), mustAgree),

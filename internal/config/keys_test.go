@@ -51,7 +51,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"HTTP.Dial":                   "node.Host",
 		"Auth.Functions.Authenticate": "Options.Functions", "Auth.Functions.Authorize": "Options.Functions",
 		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
-		"TLS.SkipClientCert": "listener.NAME.caForChainOnly",
+		"TLS.SkipClientCert": "listener.NAME.caForChainOnly", "Connections.MaxPacketIsDirective": "Options.Base",
 	}
 	for _, k := range Keys() {
 		if k.IgnoredReason != "" {

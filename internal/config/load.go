@@ -156,6 +156,7 @@ func load(o Options, noQUIC error) *loader {
 }
 
 type loader struct {
+	base     []setting // Options.Base
 	keys     []Key
 	host     Host
 	index    map[string]*Key
@@ -193,6 +194,7 @@ func (l *loader) layers(o Options) [][]setting {
 	for _, s := range o.Base {
 		base = append(base, setting{key: s.Key, value: s.Value, from: s.From})
 	}
+	l.base = base
 	if o.ConfDir != "" {
 		read, warnings, errs := readDir(o.ConfDir)
 		files, l.report.Warnings, l.errs = read, append(l.report.Warnings, warnings...), append(l.errs, errs...)
@@ -215,6 +217,12 @@ func (l *loader) layers(o Options) [][]setting {
 		layers = append(layers, []setting{{key: "dataDir", value: o.DataDir, from: "--data-dir"}})
 	}
 	return layers
+}
+
+// isDirective reports whether the value of a key comes from a line of a mosquitto.conf.
+func (l *loader) isDirective(key string) bool {
+	s := l.settings[key]
+	return s.from != MosquittoDefault && slices.Contains(l.base, s)
 }
 
 // applyLayer overrides the settings collected so far with those of one source.

@@ -25,6 +25,9 @@ func (n *Node) Problems() *health.Tracker  { return n.problems }
 func (n *Node) Server() *server.Server     { return n.server }
 func (n *Node) Sessions() *session.Manager { return n.sessions }
 
+// AddrOf returns the address of a listener.
+func (n *Node) AddrOf(listener string) string { return n.addrs[listener].String() }
+
 // Metric returns the current value of a metric.
 func (n *Node) Metric(name string, labels ...string) int64 {
 	return n.snapshot().Value(name, labels...)

@@ -207,7 +207,9 @@ func leniency(c *config.Config) session.Leniency {
 	if !c.Sessions.Lenient {
 		return session.Leniency{}
 	}
-	return session.Lenient()
+	l := session.Lenient()
+	l.SkipLargePublishes = !c.Connections.MaxPacketIsDirective // mosquitto disconnects
+	return l
 }
 
 func (n *Node) sessionOptions() session.Options {

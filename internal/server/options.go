@@ -70,7 +70,7 @@ type Options struct {
 	MaxQueued int64
 	// MaxPartial limits the total memory for packets that are incomplete or are being handled [256
 	// MiB]. Above it, packets wait for their turn, for at most PacketTimeout. One packet at a time
-	// may be as large as MaxPacket [MaxPartial]. Larger ones are rejected with reason code 0x97.
+	// may be as large as MaxPacket [MaxPartial]. Larger ones are skipped, or rejected with 0x97.
 	MaxPartial int64
 	MaxPacket  int64
 	// MaxReadAhead limits the input that is buffered for all throttled clients combined [64 MiB].

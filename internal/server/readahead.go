@@ -51,12 +51,12 @@ func (c *conn) ReadAhead() {
 	if a.running || a.err != nil {
 		return
 	}
-	// The search for PINGREQ has to start at a packet boundary, so move the unhandled input into
+	// The search for PINGREQ has to know the packet boundaries, so move the unhandled input into
 	// the buffer.
 	rest := c.in.mem[c.in.r:c.in.w]
 	c.in.w = c.in.r
 	c.s.readAhead.Add(int64(len(rest)))
-	a.buf, a.scanned, a.skip, a.running = append(append([]byte(nil), rest...), a.buf...), 0, 0, true
+	a.buf, a.scanned, a.skip, a.running = append(append([]byte(nil), rest...), a.buf...), 0, c.bytesToSkip(), true
 	c.answerPingsLocked(a)
 	go c.runReadAhead(a)
 }
@@ -185,7 +185,8 @@ func (c *conn) endReadAhead(unhandled []byte) {
 	a.mu.Unlock()
 	c.ahead = nil
 	c.s.readAhead.Add(int64(-len(a.buf)))
-	if n := countPublishes(append(unhandled, a.buf...)); n > 0 {
+	unhandled = append(unhandled, a.buf...)
+	if n := countPublishes(unhandled[min(c.bytesToSkip(), len(unhandled)):]); n > 0 {
 		c.client.Discarded(n, a.full)
 	}
 }

@@ -113,10 +113,11 @@ func (c *conn) handleInput() bool {
 	before := c.lastPacketAt.Load()
 	c.lastPacketAt.Store(0)
 	c.s.opts.Pulse.Wait()
+	wasSkipping := c.skip != nil // a skipped packet holds no memory, so any progress is enough
 	handled, ok := c.handlePackets()
 	c.setBatching(false)
 	c.s.stats.packetsIn.Add(uint64(handled))
-	if handled > 0 || c.lastRead >= aliveBytes || before == 0 {
+	if handled > 0 || c.lastRead >= aliveBytes || wasSkipping || before == 0 {
 		before = c.s.now()
 	}
 	c.lastPacketAt.Store(before)
@@ -127,6 +128,12 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 	in := c.in
 	c.packetSize = 0
 	for in.r < in.w {
+		if c.skip != nil {
+			if !c.skipInput() {
+				return handled, false
+			}
+			continue
+		}
 		b := in.mem[in.r:in.w]
 		if !c.connected {
 			if rejection := c.l.kind.wrongPort(detectProtocol(b)); rejection != nil && c.stream == &c.sock {
@@ -147,6 +154,9 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 			}
 		}
 		c.packetSize = n + h.Length
+		if c.connected && c.packetSize > c.maxBufferedPacket() && c.beginSkip(h) {
+			continue
+		}
 		if c.packetSize > c.maxPacketSize() {
 			return handled, c.rejectInput(c.tooLarge())
 		}
@@ -281,7 +291,7 @@ func (c *conn) compactInput() {
 	if in.r > 0 {
 		in.r, in.w = 0, copy(in.mem, in.mem[in.r:in.w])
 	}
-	if in.w == 0 {
+	if in.w == 0 && c.skip == nil {
 		c.partialAt.Store(0)
 	} else {
 		c.partialAt.Store(c.s.now())

@@ -14,6 +14,9 @@ type Leniency struct {
 	// SkipLargePublishes discards a PUBLISH above Limits.MaxPacket, and keeps the connection open.
 	// Many libraries resend the message after every reconnect, and so never get past it.
 	SkipLargePublishes bool
+	// SkipUnstorablePublishes does the same for a PUBLISH within Limits.MaxPacket that is too large
+	// for the memory limit or for the store.
+	SkipUnstorablePublishes bool
 	// ThrottleBursts slows down a client that exceeds our Receive Maximum, as in MQTT 3. MQTT.js
 	// and MQTTnet ignore that limit.
 	ThrottleBursts bool
@@ -34,6 +37,7 @@ func Lenient() Leniency {
 		CloseInsteadOfRefusing:  true,
 		CloseWithoutNotice:      true,
 		SkipLargePublishes:      true,
+		SkipUnstorablePublishes: true,
 		ThrottleBursts:          true,
 		CompleteUnknownReleases: true,
 		HoldSubscriptions:       true,

@@ -56,6 +56,7 @@ func (c *Client) handle(h mqtt.Header, body []byte) error {
 	case mqtt.SUBSCRIBE:
 		return c.subscribe(h, body)
 	case mqtt.UNSUBSCRIBE:
+		c.in.listSkipped(h, body)
 		return c.unsubscribe(h, body)
 	case mqtt.PINGREQ:
 		c.conn.Send(pingresp[:]) // [MQTT-3.12.4-1]
@@ -181,7 +182,8 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 // driven lists the methods through which the server drives a Client. After Manager.Accept:
 //
 //   - One goroutine, the reader, calls Packet for each packet until it returns false. It calls
-//     InvalidPacket instead if the input cannot be split into packets.
+//     InvalidPacket instead if the input cannot be split into packets, and Skip for a PUBLISH
+//     that is too large.
 //   - KeepAliveExpired is called when no packet has arrived for 1.5 times KeepAlive.
 //   - Drained is called as described at Conn.Full.
 //   - Closed is called once, last, after the reader has returned from Packet. Nothing can be sent

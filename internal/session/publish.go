@@ -309,6 +309,12 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 		// a bridge retries after Quota exceeded, but not after this code
 		return mqtt.TopicNameInvalid
 	}
+	if in.skipsUnstorable(err) {
+		e := storeFault(err)
+		e.Skipped = true
+		in.report(msgPublishRefused, e)
+		return noAnswer
+	}
 	return in.storeCode(err, msgPublishRefused)
 }
 
@@ -345,13 +351,17 @@ func (in *receiver) acknowledge2Locked() {
 }
 
 // answerLocked sends an acknowledgment. MQTT 3 has no reason codes, so a failure closes the
-// connection instead.
+// connection instead, unless the message is skipped.
 func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 	if !in.mayAckLocked() {
 		return
 	}
 	if code == mqtt.SessionTakenOver {
 		in.endLocked(code, takenElsewhere)
+		return
+	}
+	if code == noAnswer {
+		in.extra.edit().refused.Add(id)
 		return
 	}
 	if code >= mqtt.UnspecifiedError && in.version != mqtt.V5 {

@@ -32,8 +32,9 @@ type receiver struct {
 // receiverExtra is the state that few publishers need, and that lasts for the whole connection.
 // link.mu guards it.
 type receiverExtra struct {
-	aliases []string       // aliases[i] is the topic of alias i+1
-	refused inflight.IDSet // see notePubrecLocked
+	aliases []string // aliases[i] is the topic of alias i+1
+	// With lenientMqtt, the QoS 2 messages that were refused, and in MQTT 3 the skipped messages.
+	refused inflight.IDSet
 }
 
 // incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.
@@ -109,11 +110,12 @@ func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err er
 		in.resumeLocked(id)
 	}
 	step := in.qos2.edit().received.Get(id)
+	wasSkipped := step == nil && in.version != mqtt.V5 && in.extra.get().refused.Has(id)
 	switch {
-	case step == nil:
+	case step == nil && !wasSkipped:
 		// MQTT 3 omits the reason code
 		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, in.unknownReleaseCodeLocked(id)))
-	case *step == inflight.Storing:
+	case wasSkipped || *step == inflight.Storing:
 		return false, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREL before PUBREC"}
 	case *step == inflight.Releasing: // a duplicate; the PUBCOMP for the first PUBREL is pending
 	case in.expiry == 0:

@@ -84,7 +84,7 @@ const (
 	RejectedDenied                  // this client lacks permission
 	RejectedRetain                  // retained messages are disabled
 	RejectedFull                    // the disk is full
-	RejectedLarge                   // the message exceeds the store's size limit
+	RejectedLarge                   // the message exceeds a size limit
 	RejectedQuota                   // there are too many retained messages
 	// the store or the authorization server failed, or the store is closed
 	RejectedFailed

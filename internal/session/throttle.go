@@ -31,15 +31,23 @@ type publishBucket struct {
 // throttle waits until the rate limit allows a message of the given size. Only the reader goroutine
 // calls it.
 func (in *receiver) throttle(size int) error {
-	opts := &in.env.opts
 	cost := limit.PublishCost(size, in.policy.publishRate, in.policy.publishBytes)
-	if cost == 0 || !in.bucket.edit().Take(cost, opts.Now) || in.phase() != phaseLive {
+	if cost == 0 || !in.exceedsRate(cost) {
 		return nil
 	}
+	in.env.stats.Throttled.Add(1)
+	return in.awaitRate()
+}
+
+// exceedsRate charges cost to the rate limit, and reports whether awaitRate must be called.
+func (in *receiver) exceedsRate(cost time.Duration) bool {
+	return in.bucket.edit().Take(cost, in.env.opts.Now) && in.phase() == phaseLive
+}
+
+func (in *receiver) awaitRate() error {
 	if err := in.flush(); err != nil { // the earlier messages were within the limit
 		return err
 	}
-	in.env.stats.Throttled.Add(1)
 	in.throttledUntil.Store(in.bucket.edit().Due().Add(throttleStep).UnixNano())
 	if b := in.bucket.edit(); !b.reported {
 		b.reported = true
@@ -49,7 +57,7 @@ func (in *receiver) throttle(size int) error {
 	}
 	in.conn.ReadAhead()
 	for in.phase() == phaseLive {
-		left := in.bucket.edit().Due().Sub(opts.Now())
+		left := in.bucket.edit().Due().Sub(in.env.opts.Now())
 		if left <= 0 {
 			break
 		}

@@ -17,7 +17,7 @@ import (
 
 const (
 	// Refusals are a problem if they affect this many clients, happen this often, or go on for
-	// trendTime. One mistyped password is not.
+	// trendTime. One mistyped password is not, but one skipped message is.
 	massClients  = 5
 	massRefusals = 10
 
@@ -76,6 +76,7 @@ type refusedClient struct {
 	user                  string
 	code                  mqtt.ReasonCode
 	holder                fair.Holder
+	skipped               bool // see mqtt.Error.Skipped
 }
 
 // bannedHint is for a client that flappingLimit has banned. Its log line has no hint.
@@ -131,7 +132,7 @@ func (rs *refusalTracker) observe(r *session.Report, d *details, now time.Time) 
 	if user := cmp.Or(d.user, truncate(r.Principal)); c.user != user {
 		c.user = cloneTruncated(user)
 	}
-	c.code, c.holder, c.hint = r.Error.Code, d.holder, d.hint
+	c.code, c.holder, c.hint, c.skipped = r.Error.Code, d.holder, d.hint, r.Error.Skipped
 	if c.code == mqtt.Banned {
 		c.hint = bannedHint
 	}
@@ -191,6 +192,7 @@ func (rs *refusalTracker) problems(now time.Time) (all []Problem) {
 }
 
 // problem describes the clients that are being refused, with the reason that affects most of them.
+// A skipped message comes first, because nobody else may report it.
 func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, bool) {
 	var clients int
 	var count int64
@@ -198,9 +200,13 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 	affected, attempts, latest := map[string]int{}, map[string]int64{}, map[string]*refusedClient{}
 	// These span clients, because a device may choose a new ID for each attempt.
 	firstAgo, lastAgo := time.Duration(0), maxRefusalHold
+	var skipped *refusedClient
 	for _, c := range set.all {
 		if now.After(c.until) {
 			continue
+		}
+		if c.skipped && (skipped == nil || c.last.After(skipped.last)) {
+			skipped = c
 		}
 		clients, count = clients+1, count+c.count
 		affected[c.reason]++
@@ -210,7 +216,7 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		}
 		firstAgo, lastAgo = max(firstAgo, now.Sub(c.first)), min(lastAgo, now.Sub(c.last))
 	}
-	if clients < massClients && count < massRefusals && firstAgo-lastAgo < trendTime {
+	if skipped == nil && clients < massClients && count < massRefusals && firstAgo-lastAgo < trendTime {
 		return Problem{}, false
 	}
 	var top *refusedClient
@@ -220,7 +226,11 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 			top = c
 		}
 	}
+	top = cmp.Or(skipped, top)
 	text := fmt.Sprintf("%d %s attempts by %s were refused: %s", count, kind.noun, top.describeAs(clients), top.reason)
+	if count == 1 {
+		text = fmt.Sprintf("a %s attempt by %s was refused: %s", kind.noun, top.describeAs(clients), top.reason)
+	}
 	if set.isFull() {
 		text = "at least " + text
 	}

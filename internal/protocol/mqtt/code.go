@@ -66,6 +66,9 @@ type Error struct {
 	Intended bool
 	// Unanswered marks a CONNECT that is closed without a CONNACK. Code then only classifies it.
 	Unanswered bool
+	// Skipped marks a PUBLISH that is discarded for its size. The client may never learn of that,
+	// so a single one is a problem.
+	Skipped bool
 }
 
 // Error returns e.Reason.

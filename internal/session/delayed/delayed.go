@@ -121,6 +121,9 @@ func (s *Scheduler) Accept(m *store.Message, publisher, user string, done store.
 	s.Add(d, done, token)
 }
 
+// ErrTooLarge accompanies store.ErrDelayedQuota if a message would not fit even by itself.
+var ErrTooLarge = errors.New("the message is larger than maxDelayedBytes")
+
 // Add stores d if the limits allow it, and then calls done. It sets d.Sequence.
 func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
 	d.Sequence = s.sequence.Add(1)
@@ -129,6 +132,10 @@ func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
 		w.user = d.Holder()
 	}
 
+	if w.size > s.opts.Limits.Bytes {
+		done.Appended(token, store.Position{Offset: -1}, fmt.Errorf("%w: %w", store.ErrDelayedQuota, ErrTooLarge))
+		return
+	}
 	if err := w.reserveShare(); err != nil {
 		done.Appended(token, store.Position{Offset: -1}, fmt.Errorf("%w: %w", store.ErrDelayedQuota, err))
 		return
