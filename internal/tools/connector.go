@@ -162,7 +162,11 @@ func (c *Connector) open(ctx context.Context) (net.Conn, error) {
 	if n.QUIC {
 		return quic.Dial(ctx, n.Addr, c.o.bind, n.TLS)
 	}
-	return client.Open(ctx, &client.Options{Addr: n.Addr, TLS: n.TLS, WebSocket: n.WebSocket, Dial: c.dial})
+	dial := c.dial
+	if c.o.dialTCP != nil {
+		dial = c.o.dialTCP
+	}
+	return client.Open(ctx, &client.Options{Addr: n.Addr, TLS: n.TLS, WebSocket: n.WebSocket, Dial: dial})
 }
 
 // dial opens the socket to the broker.

@@ -2,8 +2,10 @@ package tools
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"math"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -40,6 +42,7 @@ type options struct {
 	proxy     *url.URL
 	local     Source
 	tls       tlsFlags
+	dialTCP   func(ctx context.Context, network, addr string) (net.Conn, error) // set only by tests
 
 	version        mqtt.Version
 	user, password *string

@@ -34,6 +34,9 @@ type publisher struct {
 	*session
 	template mqtt.Publish
 	err      error // the first failure, which is reported after the session has ended cleanly
+	// oversized is the failure for a message that exceeds the broker's size limit. It replaces err.
+	oversized error
+	scratch   []byte // reused by exceeds
 }
 
 func publish(ctx context.Context, o *options) error {
@@ -70,6 +73,9 @@ func publish(ctx context.Context, o *options) error {
 	err = s.run(ctx, func(err error) bool {
 		return o.Mosquitto && o.source == fromLines && s.everOnline && isConnectionLoss(err)
 	})
+	if p.oversized != nil { // a broker that disconnects has given its own reason
+		return cmp.Or(err, p.oversized)
+	}
 	return cmp.Or(p.err, err)
 }
 
@@ -187,6 +193,34 @@ func (p *publisher) add(payload []byte, err error) {
 		return
 	}
 	p.queued = append(p.queued, &m)
+	// The message is still sent, so that the broker's operator learns of it too.
+	if limit := p.connack.MaximumPacketSize; limit != nil && p.exceeds(&m, int(*limit)) {
+		p.failOversized(&m, fmt.Sprintf("its packets may have at most %d bytes", *limit))
+	}
+}
+
+// exceeds reports whether the packet for m has more than limit bytes.
+func (p *publisher) exceeds(m *mqtt.Publish, limit int) bool {
+	header := *m
+	header.Payload = nil
+	if m.TopicAlias != 0 && p.aliasSent {
+		header.Topic = nil
+	}
+	p.scratch = header.Append(p.scratch[:0], p.version)
+	h, _, _ := mqtt.ParseHeader(p.scratch)
+	h.Length += len(m.Payload)
+	return h.PacketSize() > limit
+}
+
+// failOversized stops publishing, also in mosquitto's dialect, which ignores other refusals.
+func (p *publisher) failOversized(m *mqtt.Publish, detail string) {
+	cause := fmt.Errorf("the message of %d bytes is too large for the broker: %s", len(m.Payload), detail)
+	status := exitLost // the same status as with a broker that disconnects
+	if p.version == mqtt.V5 {
+		status = exitNotConnected
+	}
+	p.oversized = cmp.Or[error](p.oversized, &failure{status: status, cause: cause, explain: true})
+	p.finishing = true
 }
 
 // checkLimits returns an error if the protocol or the broker does not allow m.
@@ -215,8 +249,10 @@ func (*publisher) connected()                    {}
 func (*publisher) subscribed(*mqtt.Suback) error { return nil }
 func (*publisher) received(*message) error       { return nil }
 
-func (p *publisher) published(_ *mqtt.Publish, ack *mqtt.Ack) error {
+func (p *publisher) published(m *mqtt.Publish, ack *mqtt.Ack) error {
 	switch {
+	case ack.Code == mqtt.PacketTooLarge: // from handleSkipped
+		p.failOversized(m, "it was skipped, and the broker's log names the limit")
 	case ack.Code >= mqtt.UnspecifiedError:
 		p.warn("Warning: Publish %d failed: %s.\n", ack.PacketID, reasonText(ack.Code))
 		if !p.Mosquitto {

@@ -72,7 +72,8 @@ type connection struct {
 	out       []wire.Packet     // packets for the next write
 	connack   *mqtt.Connack     // nil until the broker has accepted the connection
 	aliases   map[uint16][]byte // topic aliases of the broker
-	aliasSent bool              // the broker knows the topic alias of -D
+	check     skipCheck
+	aliasSent bool // the broker knows the topic alias of -D
 	// fires if the broker does not answer CONNECT, or does not close after DISCONNECT
 	deadline  <-chan time.Time
 	closing   bool  // DISCONNECT has been sent
@@ -190,6 +191,8 @@ func (s *session) serve(ctx context.Context, packets <-chan incoming) (err error
 			case p = <-packets:
 			case next := <-input:
 				next()
+			case <-s.check.due:
+				s.continueCheck()
 			case <-s.idle:
 				s.finishing = true
 			case <-s.deadline:

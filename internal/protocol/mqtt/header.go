@@ -41,6 +41,9 @@ func ParseHeader(b []byte) (h Header, n int, err error) {
 	return Header{}, 0, nil
 }
 
+// PacketSize returns the size in bytes of the whole packet, if its length is in the shortest form.
+func (h Header) PacketSize() int { return 1 + varintSize(h.Length) + h.Length }
+
 // Check returns an *Error if h is not valid on a connection of version v. ParseHeader cannot check
 // this, because it does not know the version.
 func (h Header) Check(v Version) error {
