@@ -38,8 +38,8 @@ const (
 	// short timeout applies if there is other evidence that the remote broker discards messages.
 	ackTimeout      = time.Second
 	shortAckTimeout = 500 * time.Millisecond
-	// hungTimeout replaces both for rocketmqtt, which ignores no packet, and is late only if its
-	// store is slow. The limit lets the bridge leave a node whose store hangs.
+	// hungTimeout replaces both for rocketmqtt, which says what it has skipped, and is otherwise
+	// late only if its store is slow. The limit lets the bridge leave a node whose store hangs.
 	hungTimeout = 30 * time.Second
 )
 
@@ -145,6 +145,9 @@ func (r *relay) concludeRefusal() {
 // isOverdue reports whether m has arrived and its acknowledgment is missing.
 func (r *relay) isOverdue(m *message) bool {
 	c := r.link.remote
+	if m.skipped {
+		return true
+	}
 	if m.reached.IsZero() {
 		if due := m.sentAt.Add(ackDelay); r.now.Before(due) {
 			r.wakeAt(due)
@@ -153,6 +156,7 @@ func (r *relay) isOverdue(m *message) bool {
 		}
 		return false
 	}
+	r.askIfSkipped(m)
 	since, timeout := m.reached, ackTimeout
 	overtaken := c.acknowledged[m.awaits] > m.end // [MQTT-4.6.0-2]
 	if !overtaken {

@@ -43,6 +43,7 @@ const (
 	requestUnsubscribe
 	requestProbe
 	requestMarker
+	requestSkipped
 	requestRelease // a PUBREL for an abandoned exchange
 	requestMessage // a copy of a retained message
 	requestKinds
@@ -248,10 +249,10 @@ func (l *link) isIDBusy(id uint16) bool {
 // handleSuback handles a SUBACK or an UNSUBACK.
 func (r *relay) handleSuback(a *mqtt.Suback) {
 	s, current := &r.link.setup, r.sessions.current
-	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker)
+	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker, requestSkipped)
 	refused := len(a.Codes) > 0 && a.Codes[0] >= mqtt.UnspecifiedError
 	switch {
-	case !requested:
+	case !requested || q.kind == requestSkipped:
 		return
 	case q.kind == requestMarker:
 		r.link.remote.checkMarkerGrant(a)

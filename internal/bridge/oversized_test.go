@@ -1,0 +1,63 @@
+package bridge_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// A remote broker that skips a message has the same effect as one that disconnects: in MQTT 3 the
+// message is set aside, and in MQTT 5 it is known to exceed the announced limit.
+func TestRemoteSkipsLargeMessages(t *testing.T) {
+	t.Parallel()
+	for _, settings := range [][]string{
+		{".protocolVersion=3.1.1"}, {".protocolVersion=3.1.1", ".remoteIsRocketmqtt=true"}, {".protocolVersion=5"},
+	} {
+		for qos := byte(1); qos <= 2; qos++ {
+			testutil.Simulate(t, fmt.Sprint(settings, qos), func(t *testing.T) {
+				cloud := newBroker(t).start("lenientMqtt=true", "maxPacketSizeInByte=1024")
+				edge := newBroker(t).start(append([]string{".address=" + cloud.addr, ".topics=t out 2", ".maxInflight=4"}, settings...)...)
+				edge.awaitState("connected")
+				device, large, count := edge.client("device"), strings.Repeat("x", 2000), 0
+				sub := cloud.subscriber("sub", "t")
+
+				for _, step := range []struct{ large, small int }{{1, 0}, {10, 1}, {1, 3}} {
+					for range step.large {
+						device.Publish("t", large, qos)
+					}
+					for range step.small {
+						device.Publish("t", "small", qos)
+					}
+					count += step.large
+					began := time.Now()
+					for s := edge.status(); s.SetAside+int(s.Dropped) != count; s = edge.status() {
+						if time.Since(began) > 25*time.Second { // less than hungTimeout
+							t.Fatalf("%d large messages: %+v", count, s)
+						}
+						time.Sleep(time.Second)
+					}
+					for range step.small {
+						sub.ReceiveMessage("t", "small", qos)
+					}
+				}
+
+				cloud.start("lenientMqtt=true")
+				time.Sleep(10 * time.Minute)
+				if s := edge.status(); s.SetAside != 0 || (s.Dropped != 0 && settings[0] != ".protocolVersion=5") {
+					t.Errorf("after the limit was raised: %+v", s)
+				}
+			})
+		}
+	}
+}
+
+func (b *broker) status() *admin.Bridge {
+	var all []admin.Bridge
+	testutil.Must(b.t, json.Unmarshal([]byte(b.get("/bridges")), &all))
+	return &all[0]
+}
