@@ -199,12 +199,13 @@ func TestSlowSkip(t *testing.T) {
 
 // Either limit allows 100 KB per second. The server also reads up to 1 MB ahead.
 func TestSkippedBytesAreThrottled(t *testing.T) {
-	for _, limit := range []string{"maxPublishBytes=100KB", "maxPublishRate=100"} {
+	// With one of the topics, reading ahead begins at something that looks like a PINGREQ.
+	for limit, name := range map[string]string{"maxPublishBytes=100KB": "t", "maxPublishRate=100": "tt"} {
 		testutil.Simulate(t, limit, func(t *testing.T) {
 			s := simulate(t, smallPackets, lenient, limit)
 			c := s.Connect("camera", func(p *mqtt.Connect) { p.KeepAlive = 2 })
 			sent := make(chan error, 1)
-			go func() { sent <- c.Conn.Send(c.Message("t", pings(3<<20), 1), c.Message("t", "after", 1)) }()
+			go func() { sent <- c.Conn.Send(c.Message(name, pings(3<<20), 1), c.Message("t", "after", 1)) }()
 			time.Sleep(5 * time.Second)
 			if read := s.Node().Server().Stats().BytesIn; read < 500<<10 || read > 1700<<10 {
 				t.Errorf("%d bytes were read", read)

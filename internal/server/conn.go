@@ -28,19 +28,20 @@ type conn struct {
 	index  int           // position in Server.conns; guarded by Server.mu
 
 	// Only the reader uses these fields.
-	in         *chunk         // unhandled input; nil while idle
-	ahead      *readAhead     // input that follows c.in; nil unless the client is throttled
-	skip       *skippedPacket // the packet that the start of c.in belongs to, if it is skipped
-	step       uint64         // the loop step that the reader is executing, or 0
-	lastRead   int            // size of the last read in bytes
-	packetSize int            // size of the packet at the start of c.in; 0 if unknown
-	maxPacket  int            // 0 until connected
-	reserved   int32          // bytes of a lane that the packet at the start of c.in has reserved
-	working    laneID         // the lane that has admitted the connection's current work
-	wants      laneID         // the lane that the packet at the start of c.in has to wait for
-	connected  bool
-	batching   bool // Client.BeginBatch has been called, but EndBatch has not
-	hot        bool // a read has filled its buffer, so larger buffers are used
+	in          *chunk         // unhandled input; nil while idle
+	ahead       *readAhead     // input that follows c.in; nil unless the client is throttled
+	skip        *skippedPacket // the packet that the start of c.in belongs to, if it is skipped
+	step        uint64         // the loop step that the reader is executing, or 0
+	lastRead    int            // size of the last read in bytes
+	packetSize  int            // size of the packet at the start of c.in; 0 if unknown
+	maxPacket   int32          // 0 until connected
+	maxBuffered int32          // like maxPacket, but also limited by memory; see mayGrowInput
+	reserved    int32          // bytes of a lane that the packet at the start of c.in has reserved
+	working     laneID         // the lane that has admitted the connection's current work
+	wants       laneID         // the lane that the packet at the start of c.in has to wait for
+	connected   bool
+	batching    bool // Client.BeginBatch has been called, but EndBatch has not
+	hot         bool // a read has filled its buffer, so larger buffers are used
 	// The last read was small and ended with a packet that gets no response. See quickAckFD.
 	needsQuickAck bool
 	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.

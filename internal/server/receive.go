@@ -154,11 +154,13 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 			}
 		}
 		c.packetSize = n + h.Length
-		if c.connected && c.packetSize > c.maxBufferedPacket() && c.beginSkip(h) {
-			continue
-		}
-		if c.packetSize > c.maxPacketSize() {
-			return handled, c.rejectInput(c.tooLarge())
+		if c.packetSize > int(c.maxBuffered) {
+			if c.beginSkip(h) {
+				continue
+			}
+			if c.packetSize > c.maxPacketSize() {
+				return handled, c.rejectInput(c.tooLarge())
+			}
 		}
 		if len(b) < c.packetSize {
 			break
@@ -233,7 +235,8 @@ func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 		return false
 	}
 	if !c.connected && c.client.Connected() {
-		c.connected, c.maxPacket = true, c.client.MaxPacket()
+		c.connected, c.maxPacket = true, int32(c.client.MaxPacket())
+		c.maxBuffered = int32(min(int64(c.maxPacket), max(c.s.opts.MaxPacket, smallPacket)))
 		c.startKeepAlive()
 	}
 	return true
@@ -280,7 +283,7 @@ func (c *conn) tooLarge() *mqtt.Error {
 // maxPacketSize returns the current maximum packet size in bytes.
 func (c *conn) maxPacketSize() int {
 	if c.connected {
-		return c.maxPacket
+		return int(c.maxPacket)
 	}
 	return c.client.MaxPacket()
 }

@@ -22,19 +22,13 @@ type skippedPacket struct {
 	left    int // bytes of the body that have not been consumed
 }
 
-// maxBufferedPacket returns the size in bytes of the largest packet that a connected client can get
-// through. See also mayGrowInput.
-func (c *conn) maxBufferedPacket() int {
-	return int(min(int64(c.maxPacket), max(c.s.opts.MaxPacket, smallPacket)))
-}
-
 // beginSkip reports whether the Client skips the oversized packet at the start of c.in.
 func (c *conn) beginSkip(h mqtt.Header) bool {
 	skipper, ok := c.client.(Skipper)
-	if !ok || h.Type != mqtt.PUBLISH {
+	if !ok || !c.connected || h.Type != mqtt.PUBLISH {
 		return false
 	}
-	consume := skipper.Skip(h, c.packetSize, c.maxBufferedPacket())
+	consume := skipper.Skip(h, c.packetSize, int(c.maxBuffered))
 	if consume == nil {
 		return false
 	}
