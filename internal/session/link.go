@@ -82,6 +82,8 @@ type linkOwner interface {
 	findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.Cause, error)
 	// hasBacklogLocked reports whether stored messages may be waiting for the client.
 	hasBacklogLocked() bool
+	// cancelAllHeld refuses the subscriptions that wait for room on the disk.
+	cancelAllHeld()
 	// recountMemoryLocked is called when the subscriptions have changed.
 	recountMemoryLocked()
 }

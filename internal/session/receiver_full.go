@@ -41,11 +41,14 @@ func (in *receiver) refuseWithin(left time.Duration, isShare bool) {
 	time.AfterFunc(refusalInterval, func() {
 		full := in.isLive() && (isShare || errors.Is(in.env.opts.Store.Accepting(), store.ErrFull))
 		in.mu.Lock()
-		defer in.mu.Unlock()
-		if full && left > refusalInterval && in.owner.hasBacklogLocked() {
+		hasBacklog := in.owner.hasBacklogLocked()
+		in.mu.Unlock()
+		if full && left > refusalInterval && hasBacklog {
 			in.refuseWithin(left-refusalInterval, isShare)
-		} else {
-			in.endLocked(mqtt.QuotaExceeded, "")
+			return
 		}
+		// MQTT.js subscribes again after a refusal, but not after a SUBSCRIBE without an answer.
+		in.owner.cancelAllHeld()
+		in.end(mqtt.QuotaExceeded, "")
 	})
 }

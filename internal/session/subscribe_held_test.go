@@ -287,6 +287,28 @@ func TestHeldSubscriptionLosesPermission(t *testing.T) {
 	}, authorizedBy(server))
 }
 
+// MQTT.js takes an unanswered subscription for a part of its session. Only after a refusal does it
+// subscribe again on its next connection.
+func TestHeldSubscriptionIsRefusedBeforeMQTT3PublisherIsDisconnected(t *testing.T) {
+	withHeldSubscriptions(t, func(t *testing.T, s *heldScene) {
+		device, _ := s.connect(mqtt.V311, "device", keep)
+		s.disk.full.Store(true)
+		device.requestFilters(1, 1, "commands")
+		device.publish("readings", "stored", 1, 2)
+		device.wantAck(mqtt.PUBACK, 2, mqtt.Success)
+		device.publish("readings", "refused", 1, 3)
+
+		time.Sleep(refusalInterval)
+		device.wantCodes(mqtt.SUBACK, 1, mqtt.UnspecifiedError)
+		device.wantClosed()
+	}, refuseSecondMessage)
+}
+
+func refuseSecondMessage(b *broker) {
+	cramp := b.wrap
+	b.wrap = func(real store.Store) store.Store { return cramp(fullOnce{real, new(atomic.Int32)}) }
+}
+
 // However the connection ends, a held subscription is gone, and the other ones lose nothing.
 func TestHeldSubscriptionEndsWithConnection(t *testing.T) {
 	for name, end := range map[string]func(*heldScene){
