@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -54,6 +55,26 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Each attempt uploads the whole message, during which no other message passes.
+func TestSkippedMessageIsRarelyUploaded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cloud := newBroker(t).start("lenientMqtt=true", "maxPacketSizeInByte=1024")
+		edge := newBroker(t).start(".address="+cloud.addr, ".topics=t out 1", ".protocolVersion=3.1.1", ".remoteIsRocketmqtt=true")
+		edge.awaitState("connected")
+		device, sub := edge.client("device"), cloud.subscriber("sub", "t")
+		device.Publish("t", strings.Repeat("x", 2000), 1)
+		testutil.Eventually(t, "the message is set aside", func() bool { return edge.status().SetAside == 1 })
+		device.Publish("t", "small", 1)
+		sub.ReceiveMessage("t", "small", 1)
+
+		time.Sleep(20 * time.Second)
+		if n := strings.Count(cloud.node.Log(), "was skipped"); n != 1 {
+			t.Errorf("the message was uploaded %v times", n)
+		}
+	})
 }
 
 func (b *broker) status() *admin.Bridge {

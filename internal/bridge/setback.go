@@ -210,7 +210,7 @@ func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 		s.fruitless = 0
 	default:
 		r.slowDown(m, how)
-		if alone && r.outbox.aside.strike(m, r.now) {
+		if (alone || m.skipped) && r.outbox.aside.strike(m, r.now) {
 			r.setAside(m, how, err)
 			r.pacer.lift() // the rate was not the cause
 			s.fruitless = min(r.outbox.aside.run/2, 4)
