@@ -193,8 +193,10 @@ func (p *publisher) add(payload []byte, err error) {
 		return
 	}
 	p.queued = append(p.queued, &m)
-	// The message is still sent, so that the broker's operator learns of it too.
-	if limit := p.connack.MaximumPacketSize; limit != nil && p.exceeds(&m, int(*limit)) {
+	// The message is still sent, so that the broker's operator learns of it too. Scripts for
+	// mosquitto_pub expect no error for a QoS 0 message unless the broker disconnects.
+	mayFail := m.QoS > 0 || !p.Mosquitto
+	if limit := p.connack.MaximumPacketSize; mayFail && limit != nil && p.exceeds(&m, int(*limit)) {
 		p.failOversized(&m, fmt.Sprintf("its packets may have at most %d bytes", *limit))
 	}
 }

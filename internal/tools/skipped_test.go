@@ -71,7 +71,8 @@ func TestPubReportsOversizedMessage(t *testing.T) {
 			} {
 				for _, mosquitto := range []bool{false, true} {
 					status, stderr := b.pub(mosquitto, terms+" "+input[0], input[1])
-					if status == exitOK || !strings.Contains(stderr, "the message of 2000 bytes is too large for the broker") {
+					reported := strings.Contains(stderr, "the message of 2000 bytes is too large for the broker")
+					if want := !mosquitto || terms != "-V 5 -q 0"; reported != want || (status != exitOK) != want {
 						t.Errorf("%s %s, mosquitto=%t: status %d, %q", terms, input[0], mosquitto, status, stderr)
 					}
 				}
