@@ -81,6 +81,15 @@ func (w *world) bridgeDrainTime() (d time.Duration) {
 	return d + bridgeRecovery
 }
 
+// retryTime returns how long a retry may occupy the link. A remote broker with lenientMqtt reads
+// all of a message that is too large for it.
+func (w *world) retryTime() (d time.Duration) {
+	for _, m := range where(w.messages, w.exceedsRemoteLimit) {
+		d = max(d, w.links[0].transferTime(m.size+100))
+	}
+	return d
+}
+
 // auditBridge records the bridge's connections, and the retained messages on both sides.
 func (w *world) auditBridge() {
 	w.bridgeDrain = w.bridgeDrainTime()

@@ -23,6 +23,7 @@ import (
 const (
 	willGrace   = 3 * time.Second
 	segmentSize = mb
+	maxPacket   = 512 * kb
 )
 
 // A broker runs the nodes of one site.
@@ -51,6 +52,7 @@ type process struct {
 
 	clockAhead   atomic.Int64 // of the rest of the cluster, in nanoseconds
 	needsRepair  bool         // the next startup has the flag --repair
+	flipsLenient bool         // the node's lenientMqtt is the opposite of the broker's setting
 	restoreOrder func()       // not nil while the node runs without orderedGroups
 
 	current *incarnation
@@ -181,7 +183,7 @@ func (p *process) loadConfig() *config.Config {
 		"bindAddress=127.0.0.1", fmt.Sprint("mqttPort=", p.port), "mqttWsPort=off",
 		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", p.port+1),
 		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
-		"memoryLimit=8GB", "delayedPublish=true", "maxPacketSizeInByte=512KB",
+		"memoryLimit=8GB", "delayedPublish=true", fmt.Sprint("maxPacketSizeInByte=", maxPacket),
 		fmt.Sprint("segmentSize=", segmentSize), fmt.Sprint("willGrace=", willGrace),
 	}, p.settings...)
 	if p.site == p.w.sites[0] {
@@ -192,6 +194,9 @@ func (p *process) loadConfig() *config.Config {
 	}
 	if p.restoreOrder != nil {
 		set = slices.DeleteFunc(set, func(s string) bool { return strings.HasPrefix(s, "orderedGroups=") })
+	}
+	if p.flipsLenient {
+		set = append(set, fmt.Sprint("lenientMqtt=", !slices.Contains(set, "lenientMqtt=true")))
 	}
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: p.dataDir, Set: set})
 	p.w.must("load the configuration", err)
@@ -274,6 +279,9 @@ func (p *process) restart(s step) {
 	}
 	if s.has("toggleOrder") {
 		p.toggleOrder()
+	}
+	if s.has("toggleLenient") {
+		p.flipsLenient = !p.flipsLenient
 	}
 	p.w.sleep(s.seconds("for") + pause)
 	p.start()

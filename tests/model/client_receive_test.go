@@ -112,13 +112,16 @@ func (c *client) onPublish(p *mqtt.Publish) {
 			c.w.abort("corrupt message", "%s received %.20q on %s", c.name, p.Payload, p.Topic)
 		}
 		c.conn.session.deliveries = append(c.conn.session.deliveries, &delivery{
-			message: c.w.messages[id], session: c.conn.session, sent: span{min(c.stalled, c.w.now()), c.w.now()},
+			message: c.w.messages[id], session: c.conn.session, via: c.conn, sent: span{min(c.stalled, c.w.now()), c.w.now()},
 			qos: p.QoS, retained: p.Retain, dup: p.Dup, repeat: p.QoS == 2 && held == name, ids: p.SubscriptionIDs,
 			provenance: c.w.provenanceOf(p),
 		})
 		c.onCommand(c.w.messages[id], p)
 	} else if s := c.conn.session; p.QoS > 0 {
 		s.unidentified = append(s.unidentified, span{min(c.stalled, c.w.now()), c.w.now()})
+	}
+	if p.QoS > 0 && c.muted && c.version == mqtt.V5 && c.window > 0 && c.countWithheldDeliveries() >= c.window { // [MQTT-3.3.4-9]
+		c.w.abort("Receive Maximum exceeded", "%s received %s", c.name, name)
 	}
 	switch p.QoS {
 	case 1:
@@ -127,6 +130,10 @@ func (c *client) onPublish(p *mqtt.Publish) {
 		c.received[p.PacketID] = name
 		c.acknowledge(mqtt.PUBREC, p.PacketID)
 	}
+}
+
+func (c *client) countWithheldDeliveries() int {
+	return len(where(c.withheld, func(p *mqtt.Ack) bool { return p.Type != mqtt.PUBCOMP }))
 }
 
 func (c *client) acknowledge(t mqtt.Type, id uint16) {
@@ -142,6 +149,12 @@ func (c *client) acknowledge(t mqtt.Type, id uint16) {
 
 func (c *client) onAck(p *mqtt.Ack) {
 	r := c.finish(p.Type, p.PacketID)
+	if r.oversized {
+		if p.Code != mqtt.QuotaExceeded {
+			c.w.abort("oversized message not refused", "%s received %v", c.name, p.Code)
+		}
+		return
+	}
 	if p.Type != mqtt.PUBCOMP {
 		r.message.answered, r.message.code = c.w.now(), p.Code
 	}

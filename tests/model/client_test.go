@@ -32,7 +32,7 @@ type client struct {
 	input    []byte
 	stalled  instant // since when the client has not been reading, or never
 	muted    bool    // it reads, but withholds its acknowledgments
-	withheld []wire.Packet
+	withheld []*mqtt.Ack
 	fuse     fuse
 
 	withheldSince instant
@@ -43,6 +43,7 @@ type request struct {
 	id          uint16
 	message     *message
 	released    bool // PUBREC has arrived
+	oversized   bool // a PUBLISH that the broker has to skip
 	subscribe   *subscription
 	unsubscribe []*subscription
 }
@@ -207,6 +208,9 @@ func (c *client) publish(s step) {
 	if !c.online() {
 		c.w.skip("the client cannot connect")
 	}
+	if s.has("oversized") {
+		c.sendOversized(s)
+	}
 	for i := 0; i < max(s.number("count"), 1) && c.conn != nil; i++ {
 		r := &request{message: c.w.newMessage(c.device, s)}
 		if s.has("mixed") {
@@ -252,7 +256,9 @@ func (c *client) subscribe(s step) {
 		return
 	}
 	now := c.w.now()
-	sub := &subscription{session: c.session, qos: byte(s.number("qos")), requested: since(now), possible: since(now), certain: at(never)}
+	sub := &subscription{
+		session: c.session, via: c.conn, qos: byte(s.number("qos")), requested: since(now), possible: since(now), certain: at(never),
+	}
 	sub.name, sub.filter = filterOf(s)
 	sub.id = crc32.ChecksumIEEE([]byte(sub.name))>>8 + 1
 	p := &mqtt.Subscribe{

@@ -100,6 +100,7 @@ type device struct {
 	bans        spans
 	purges      []purge
 	kicks       spans // the operator may have disconnected it
+	skips       spans // it sent a message that is too large
 	actions     []action
 	absences    spans // it was not connected, not reading or not acknowledging
 	connections []*connection
@@ -165,6 +166,7 @@ func (s *session) lastConnection() *connection { return s.connections[len(s.conn
 // A subscription is the result of one SUBSCRIBE.
 type subscription struct {
 	session *session
+	via     *connection
 	name    string // as sent, which includes the group
 	filter  string
 	qos     byte
@@ -234,6 +236,7 @@ func (m *message) delayed() bool { return m.delay > 0 && m.willOf == nil }
 type delivery struct {
 	message  *message
 	session  *session
+	via      *connection
 	sent     span // longer than an instant if the client had stopped reading
 	qos      byte
 	retained bool

@@ -68,7 +68,8 @@ func (p *process) tryNewSession(user string) bool {
 		HasUsername: true, Username: []byte(user), HasPassword: true, Password: []byte(password),
 	}).Append(nil, mqtt.V5))
 	w.logins = append(w.logins, l)
-	w.await("a CONNECT", func() bool { return l.connack != nil })
+	l.opened.span = since(w.now())
+	w.awaitLogins([]*login{l})
 	w.sleep(pause)
 	return l.admitted()
 }

@@ -82,6 +82,7 @@ func (o *oracle) checkDeliveries(s *session) {
 	name, site := s.device.name, s.device.site
 	for _, d := range s.deliveries {
 		m := d.message
+		o.checkIdentifiers(d)
 		d.routes = where(s.subscriptions, func(sub *subscription) bool {
 			// A resent message loses the identifier of a subscription that has ended.
 			identified := s.device.version != mqtt.V5 || d.dup || len(d.ids) == 0 || sub.isNamedBy(d.ids)
@@ -100,7 +101,7 @@ func (o *oracle) checkDeliveries(s *session) {
 			o.report("expired message delivered", "%s received %v at %v", name, m, d.sent.to) // [MQTT-3.3.2-5]
 		}
 	}
-	seen := map[*message]int{}
+	seen := map[copyOf]int{}
 	for _, d := range s.deliveries {
 		if d.qos != 2 || d.repeat || d.retained || d.message.from.site != site || slices.ContainsFunc(d.routes, (*subscription).shared) {
 			continue
@@ -109,8 +110,12 @@ func (o *oracle) checkDeliveries(s *session) {
 			continue
 		}
 		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
-		seen[d.message]++
-		if seen[d.message] > (1+len(replays))*(1+d.message.extraCopies()) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
+		key := copyOf{message: d.message}
+		if s.expiry == 0 {
+			key.id = d.copyID()
+		}
+		seen[key]++
+		if seen[key] > (1+len(replays))*(1+d.message.extraCopies()) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
 			o.report("QoS 2 delivered twice", "%s received %v again at %v", name, d.message, d.sent.to)
 		}
 	}
@@ -132,11 +137,12 @@ func (o *oracle) checkResends(s *session) {
 // messages bring older messages by design.
 func (o *oracle) checkOrder(s *session) {
 	var firsts []*delivery
-	seen := map[*message]bool{}
+	seen, seenCopies := map[*message]bool{}, map[copyOf]bool{}
 	for _, d := range s.deliveries {
-		m := d.message
-		again := seen[m]
-		seen[m] = true
+		m, key := d.message, copyOf{d.message, d.copyID()}
+		isFurtherCopy := seen[m]
+		again := seen[m] && (d.dup || key.id == 0 || seenCopies[key])
+		seen[m], seenCopies[key] = true, true
 		if again || d.retained || m.recurs || (m.from.site != s.device.site && m.retain) ||
 			slices.ContainsFunc(d.routes, func(sub *subscription) bool {
 				return sub.shared() || sub.replay > 0 || sub.rewinds().mayRepeat(m, s.device.site)
@@ -144,7 +150,7 @@ func (o *oracle) checkOrder(s *session) {
 			continue
 		}
 		for _, earlier := range firsts {
-			if o.mustPrecede(d, earlier) && !o.mayBeReread(d, earlier) &&
+			if (!isFurtherCopy || earlier.copyID() == key.id) && o.mustPrecede(d, earlier) && !o.mayBeReread(d, earlier) &&
 				(m.from.site == s.device.site || o.bridgeKeepsOrder(d)) {
 				o.report(orderKind(m), "%s received %v after %v", s.device.name, m, earlier.message)
 			}
@@ -245,7 +251,11 @@ func (o *oracle) checkCompleteness(s *session) {
 				reasons |= o.reasonsToDrop(holder, m, pending)
 				skipped = skipped || holder.rewinds().maySkip(m, pending.to)
 			}
-			got := where(s.deliveriesOf(m), func(d *delivery) bool { return d.qos >= qos || sub.replay > 0 || d.retained })
+			got := where(s.deliveriesOf(m), func(d *delivery) bool {
+				// A program that dispatches by identifier ignores the other subscriptions' copies.
+				isForSub := len(d.ids) == 0 || sub.isNamedBy(d.ids) || !d.via.node.lenient
+				return (isForSub && d.qos >= qos) || sub.replay > 0 || d.retained
+			})
 			switch {
 			case skipped:
 			case reasons != 0 && len(s.deliveriesOf(m)) == 0:

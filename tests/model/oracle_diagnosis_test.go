@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // These rules follow "Messages that wait" in docs/reference/problems.md. The oracle knows in
@@ -175,8 +173,10 @@ func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
 		attempts := where(dev.connections, func(c *connection) bool { return c.opened.overlaps(span{minute.from - time.Second, d.from}) })
 		keptTrying := len(attempts) > 2 && attempts[0].opened.from <= minute.from &&
 			attempts[len(attempts)-1].opened.to >= d.from-time.Second
-		if !keptTrying || dev.site.starts.overlaps(minute) ||
-			slices.ContainsFunc(attempts, func(c *connection) bool { return c.connack == nil || c.connack.Code == mqtt.Success }) {
+		mayHaveEntered := func(c *connection) bool {
+			return c.session != nil || (c.connack == nil && (!c.node.lenient || c.ending != closed))
+		}
+		if !keptTrying || dev.site.starts.overlaps(minute) || slices.ContainsFunc(attempts, mayHaveEntered) {
 			continue
 		}
 

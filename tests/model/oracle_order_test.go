@@ -19,6 +19,7 @@ func (o *oracle) mustPrecede(d, other *delivery) bool {
 	case d.qos == 0 && other.qos > 0 && d.sent.overlaps(other.sent) && o.mayBeInBacklog(other, other.sent.to):
 		return false
 	}
+	d = d.withQoSOfOtherCopies()
 	return d.qos == 0 || other.qos > 0 || !o.mayBeInBacklog(d, other.sent.to)
 }
 

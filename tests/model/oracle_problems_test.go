@@ -20,7 +20,9 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	case "ConnectsRefused":
 		return o.mayHaveRefusedConnect(last(refusalHold))
 	case "PublishesRefused":
-		return slices.ContainsFunc(o.visits(), func(v *visit) bool {
+		return slices.ContainsFunc(o.devices, func(dev *device) bool {
+			return dev.skips.overlaps(last(refusalHold))
+		}) || slices.ContainsFunc(o.visits(), func(v *visit) bool {
 			return v.accepted() && (v.puback == nil || isFailure(v.puback.Code)) && v.opened.overlaps(last(refusalHold))
 		}) || slices.ContainsFunc(o.messages, func(m *message) bool {
 			sent := span{m.sent.from, m.publishedAt(local).to}

@@ -12,7 +12,7 @@ import (
 // checkProgram requires that a program is back at the end of a run, and is shown as back.
 func (o *oracle) checkProgram(p *program) {
 	for _, v := range where(p.visits, (*visit).refused) {
-		if !o.mayRefuseProgram(v) {
+		if v.node.lenient || !o.mayRefuseProgram(v) {
 			o.report("program refused without cause", "%s at %v: %v %s", v.id, v.opened.to, v.connack.Code, v.connack.Reason)
 		}
 	}

@@ -39,6 +39,7 @@ func check(h *history) []finding {
 			o.checkCompleteness(s)
 			for _, sub := range s.subscriptions {
 				o.checkSuback(sub)
+				o.checkLenientSuback(sub)
 				o.checkRetained(sub)
 				o.checkRewinds(sub)
 			}
@@ -170,6 +171,7 @@ func matches(filter, topic string) bool {
 // sessions survive.
 func (o *oracle) checkConnections(d *device) {
 	for i, c := range d.connections {
+		o.checkLenientConnection(d, c)
 		barred := d.bans.overlaps(c.ended.widen(d.site.lag())) || o.mayBeRevoked(c)
 		switch {
 		case c.session != nil:

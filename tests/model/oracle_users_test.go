@@ -231,7 +231,8 @@ func (o *oracle) mayBeRevoked(c *connection) bool {
 // mayLackList reports whether a node was rightly unavailable while it read the very first user.
 func (o *oracle) mayLackList(l *login) bool {
 	first := slices.IndexFunc(o.userChanges, func(c *userChange) bool { return c.setsPassword() && c.acknowledged() })
-	return o.sites[0].clustered && l.connack != nil && l.connack.Code == mqtt.ServerUnavailable &&
+	unavailable := (l.connack == nil && l.lenient) || (l.connack != nil && l.connack.Code == mqtt.ServerUnavailable)
+	return o.sites[0].clustered && unavailable &&
 		first >= 0 && l.opened.overlaps(span{o.userChanges[first].from, o.userChanges[first].to + userLag})
 }
 

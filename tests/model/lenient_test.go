@@ -1,0 +1,121 @@
+package model
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// These rules follow docs/reference/libraries.md.
+
+// addLenient turns on lenientMqtt. In some scripts, nodes change the setting when they restart, so
+// that they differ, and sessions meet both values.
+func (g *generator) addLenient() {
+	g.addSettings("lenientMqtt=true")
+	toggles := g.chance(40)
+	for i, s := range g.script {
+		switch verb := s.verb(); {
+		case verb == "remote" && g.chance(70):
+			g.script[i] = append(s, "lenientMqtt=true")
+		case verb == "publish" && g.chance(5):
+			g.script[i] = slices.Insert(s, 2, "oversized")
+		case (verb == "restart" || verb == "crash") && toggles && g.chance(60):
+			g.script[i] = append(s, "toggleLenient")
+		}
+	}
+}
+
+// sendOversized sends a message above maxPacketSizeInByte, if the node would skip it. The message
+// is not in the history, so any subscriber that received it would find it corrupt. In MQTT 3, it is
+// not among the requests either, which makes any acknowledgment a stray one.
+func (c *client) sendOversized(s step) {
+	if c.conn == nil || !c.conn.node.lenient {
+		return
+	}
+	p := &mqtt.Publish{
+		Topic: []byte(cmp.Or(s.text("topic"), "a/1")), Payload: bytes.Repeat([]byte("x"), maxPacket), QoS: byte(s.number("qos")),
+	}
+	switch {
+	case p.QoS == 0:
+	case c.version == mqtt.V5:
+		p.PacketID = c.begin(&request{oversized: true}).id
+	default:
+		p.PacketID = math.MaxUint16 - uint16(len(c.skips))
+	}
+	c.skips = append(c.skips, at(c.w.now()))
+	c.send(p)
+}
+
+// isTemporary reports whether a code in CONNACK or DISCONNECT stands for an outage or a limit.
+func isTemporary(code mqtt.ReasonCode) bool {
+	return slices.Contains([]mqtt.ReasonCode{
+		mqtt.UnspecifiedError, mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.ServerShuttingDown, mqtt.QuotaExceeded,
+	}, code)
+}
+
+// checkLenientConnection requires that no packet makes a library give up for a temporary cause.
+func (o *oracle) checkLenientConnection(d *device, c *connection) {
+	switch {
+	case !c.node.lenient:
+	case c.connack != nil && isTemporary(c.connack.Code):
+		o.report("refused despite lenientMqtt", "%s at %v: %v", d.name, c.opened.to, c.connack.Code)
+	case isTemporary(c.reason):
+		o.report("DISCONNECT despite lenientMqtt", "%s at %v: %v", d.name, c.ended.to, c.reason)
+	}
+}
+
+type copyOf struct {
+	message *message
+	id      uint32
+}
+
+// copyID returns the subscription identifier for which d may be one of several copies, or 0.
+func (d *delivery) copyID() uint32 {
+	if d.via.node.lenient && len(d.ids) == 1 {
+		return d.ids[0]
+	}
+	return 0
+}
+
+// withQoSOfOtherCopies returns d with the highest QoS that a copy of its message may have had. A
+// QoS 0 copy waits in the log together with the others.
+func (d *delivery) withQoSOfOtherCopies() *delivery {
+	highest := *d
+	for _, sub := range d.session.subscriptions {
+		if d.copyID() != 0 && !sub.shared() && sub.mayGet(d.message) {
+			highest.qos = max(highest.qos, min(sub.qos, d.message.qos))
+		}
+	}
+	return &highest
+}
+
+// checkIdentifiers requires that a packet names no subscription twice. With lenientMqtt, it names
+// only one, unless it is a QoS 2 message of a persistent session.
+func (o *oracle) checkIdentifiers(d *delivery) {
+	distinct := len(slices.Compact(slices.Sorted(slices.Values(d.ids))))
+	mayMerge := !d.via.node.lenient || (d.qos == 2 && d.session.expiry > 0)
+	if distinct < len(d.ids) || (distinct > 1 && !mayMerge) {
+		o.report("wrong identifiers", "%s received %v with %v", d.session.device.name, d.message, d.ids)
+	}
+}
+
+// checkLenientSuback requires that a subscription outlasts a full disk. A client of the model never
+// has enough of them to reach the limit of those that may wait.
+func (o *oracle) checkLenientSuback(sub *subscription) {
+	d := sub.session.device
+	if !sub.via.node.lenient || !o.maySubscribe(sub, sub.requested).always || d.site.faultsExcept(d.site.fills).overlaps(sub.requested) {
+		return
+	}
+	due := o.settled(d.site, d.deadline(sub.requested.from))
+	// An MQTT 3 client is disconnected for a refused publish, and its subscriptions are refused first.
+	canceled := sub.unsubscribed || (d.version != mqtt.V5 && sub.via.ending == closed && sub.via.ended.overlaps(at(sub.requested.to)))
+	switch {
+	case sub.refused && !canceled:
+		o.report("subscription refused despite lenientMqtt", "%s to %s at %v", d.name, sub.name, sub.requested.from)
+	case d.deadline(due) < min(sub.requested.to, sub.via.ended.from, o.end):
+		o.report("subscription not acknowledged", "%s to %s at %v", d.name, sub.name, sub.requested.from)
+	}
+}
