@@ -110,7 +110,7 @@ func (o *oracle) checkLenientSuback(sub *subscription) {
 		return
 	}
 	due := o.settled(d.site, d.deadline(sub.requested.from))
-	// An MQTT 3 client is disconnected for a refused publish, and its subscriptions are refused first.
+	// Before an MQTT 3 client is disconnected for a refused publish, its subscriptions are refused.
 	canceled := sub.unsubscribed || (d.version != mqtt.V5 && sub.via.ending == closed && sub.via.ended.overlaps(at(sub.requested.to)))
 	switch {
 	case sub.refused && !canceled:
