@@ -1,7 +1,6 @@
 package session
 
 import (
-	"iter"
 	"math"
 	"slices"
 
@@ -57,18 +56,15 @@ func (out *sender) splitLocked(rec *store.Record, subs []*router.Subscription, i
 	return copies
 }
 
-// packets yields the copies of d, or d itself if it has none.
-func (d *delivery) packets() iter.Seq[*delivery] {
-	return func(yield func(*delivery) bool) {
-		if len(d.copies) == 0 {
-			yield(d)
-		}
-		for i := range d.copies {
-			if !yield(&d.copies[i]) {
-				return
-			}
-		}
+// countPackets returns the number of packets that d consists of.
+func (d *delivery) countPackets() int { return max(len(d.copies), 1) }
+
+// packet returns one of the copies of d, or d itself if it has none.
+func (d *delivery) packet(i int) *delivery {
+	if len(d.copies) == 0 {
+		return d
 	}
+	return &d.copies[i]
 }
 
 // setQoS overrides the result of the rule, for a message whose QoS was decided earlier.

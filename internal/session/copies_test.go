@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -294,6 +295,28 @@ func TestNoCopiesWithoutVisibleIdentifiers(t *testing.T) {
 		me.wantPublish("b/p2p/me", "y", 1)
 		me.nothing()
 	})
+}
+
+func TestDeliveryDoesNotAllocate(t *testing.T) {
+	for name, ids := range map[string][]uint32{"no identifiers": {0, 0}, "one identifier": {1, 1}, "copies": {1, 2}} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			c := newBroker(t, withCopies).m.Accept(&sink{}, Peer{})
+			defer c.Closed("")
+			connect := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("sub"), ReceiveMaximum: 10}
+			feed(c, connect.Append(nil, mqtt.V5))
+			for i, filter := range []string{"a/#", "a/+"} {
+				p := &mqtt.Subscribe{PacketID: 1, SubscriptionID: ids[i], Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter)}}}
+				feed(c, p.Append(nil, mqtt.V5))
+			}
+			testutil.Settle(t)
+
+			rec := &store.Record{Position: noPosition, Topic: "a/b"}
+			subs := []*router.Subscription{&c.subs.all[0].Subscription, &c.subs.all[1].Subscription}
+			if n := testing.AllocsPerRun(100, func() { c.Deliver(rec, subs) }); n > 0 || c.out.writer.count < 100 {
+				t.Errorf("%v allocations per message, and %d packets", n, c.out.writer.count)
+			}
+		})
+	}
 }
 
 func TestWaitingCopiesNeedPermission(t *testing.T) {

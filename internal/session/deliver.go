@@ -81,9 +81,9 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 		out.deliverLive(rec, &d)
 	case out.cursors.hadPassed(rec.Position): // QoS 0 means at most once
 	default:
-		for packet := range d.packets() {
-			if !out.order.holdLiveLocked(rec, packet, subs) {
-				out.sendQoS0(rec, packet)
+		for i := range d.countPackets() {
+			if !out.order.holdLiveLocked(rec, d.packet(i), subs) {
+				out.sendQoS0(rec, d.packet(i))
 			}
 		}
 	}

@@ -163,8 +163,8 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 	if d := b.out.importedDeliveryLocked(rec); d.qos > 0 {
 		b.out.send(rec, &d)
 	} else {
-		for c := range d.packets() {
-			b.out.writeQoS0Locked(rec, c)
+		for i := range d.countPackets() {
+			b.out.writeQoS0Locked(rec, d.packet(i))
 		}
 	}
 	b.out.releasePayloadsLocked()
