@@ -59,6 +59,9 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build the released commits
       - uses: ./.github/actions/setup
+      # TestLibraries mounts a small disk in a user namespace, which Ubuntu forbids by default.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+        if: matrix.area == 'clients'
       - run: make test-long AREA=${{ matrix.area }}
 
   search:

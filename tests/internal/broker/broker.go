@@ -55,7 +55,8 @@ type Options struct {
 	Conf []string // additional lines for mosquitto.conf
 	Dir  string   // data directory
 
-	Flags []string // additional flags for rocketmqtt serve
+	Flags        []string // additional flags for rocketmqtt serve
+	ListenerConf []string // additional lines for mosquitto's TCP listener
 
 	// Cluster is the RocketMQ cluster that the node runs on. The meta module is disabled unless Set
 	// enables it. If Cluster is nil, the node uses the name server in NamesrvEnv or, if that
@@ -317,6 +318,12 @@ func (b *Broker) Pause() {
 func (b *Broker) Resume() {
 	b.t.Helper()
 	b.signal(syscall.SIGCONT)
+}
+
+// Reload sends SIGHUP. It does not wait for the broker to read its files.
+func (b *Broker) Reload() {
+	b.t.Helper()
+	b.signal(syscall.SIGHUP)
 }
 
 func (b *Broker) signal(sig syscall.Signal) {

@@ -43,8 +43,20 @@ func (b *Broker) Diagnose(subcommand string) string {
 	return string(out)
 }
 
+// Run runs a subcommand with its arguments and the broker's configuration. It must succeed.
+func (b *Broker) Run(subcommand ...string) {
+	b.t.Helper()
+	cmd, err := b.command(subcommand...)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		b.t.Fatalf("%s: %v\n%s", strings.Join(subcommand, " "), err, out)
+	}
+}
+
 // command returns the command that runs mosquitto, or the given subcommand of rocketmqtt.
-func (b *Broker) command(subcommand string) (*exec.Cmd, error) {
+func (b *Broker) command(subcommand ...string) (*exec.Cmd, error) {
 	if b.opts.Kind == Mosquitto {
 		return b.mosquitto()
 	}
@@ -62,10 +74,10 @@ func (b *Broker) command(subcommand string) (*exec.Cmd, error) {
 	if b.opts.Exporter {
 		_, exporter, _ = net.SplitHostPort(b.Exporter)
 	}
-	args := []string{
-		subcommand, "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
+	args := slices.Concat(subcommand, []string{
+		"--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
 		"exporterPort=" + exporter, "--set", "consolePort=off",
-	}
+	})
 	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}
@@ -100,10 +112,9 @@ func (b *Broker) mosquitto() (*exec.Cmd, error) {
 		"max_queued_messages 0",
 	}
 	lines = append(lines, b.opts.Conf...)
-	lines = append(lines,
-		"listener "+tcp+" 127.0.0.1",
-		"listener "+ws+" 127.0.0.1", "protocol websockets",
-	)
+	lines = append(lines, "listener "+tcp+" 127.0.0.1")
+	lines = append(lines, b.opts.ListenerConf...)
+	lines = append(lines, "listener "+ws+" 127.0.0.1", "protocol websockets")
 	conf := filepath.Join(b.opts.Dir, "mosquitto.conf")
 	if err := os.WriteFile(conf, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		return nil, err
