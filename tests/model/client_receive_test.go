@@ -16,6 +16,8 @@ func (c *client) read() bool {
 	had, eof := len(c.input), false
 	c.input, eof = c.socket.Poll(c.input)
 	progress := eof || len(c.input) > had
+	// The broker has sent all of this input before it can see an acknowledgment for any of it.
+	c.unanswered = len(where(c.withheld, func(p *mqtt.Ack) bool { return p.Type != mqtt.PUBCOMP }))
 	for c.conn != nil {
 		h, n, err := mqtt.ParseHeader(c.input)
 		c.w.must("parse a header", err)
@@ -120,7 +122,8 @@ func (c *client) onPublish(p *mqtt.Publish) {
 	} else if s := c.conn.session; p.QoS > 0 {
 		s.unidentified = append(s.unidentified, span{min(c.stalled, c.w.now()), c.w.now()})
 	}
-	if p.QoS > 0 && c.muted && c.version == mqtt.V5 && c.window > 0 && c.countWithheldDeliveries() >= c.window { // [MQTT-3.3.4-9]
+	c.unanswered += int(min(p.QoS, 1))
+	if c.version == mqtt.V5 && c.window > 0 && c.unanswered > c.window { // [MQTT-3.3.4-9]
 		c.w.abort("Receive Maximum exceeded", "%s received %s", c.name, name)
 	}
 	switch p.QoS {
@@ -130,10 +133,6 @@ func (c *client) onPublish(p *mqtt.Publish) {
 		c.received[p.PacketID] = name
 		c.acknowledge(mqtt.PUBREC, p.PacketID)
 	}
-}
-
-func (c *client) countWithheldDeliveries() int {
-	return len(where(c.withheld, func(p *mqtt.Ack) bool { return p.Type != mqtt.PUBCOMP }))
 }
 
 func (c *client) acknowledge(t mqtt.Type, id uint16) {

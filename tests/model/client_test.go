@@ -36,6 +36,7 @@ type client struct {
 	fuse     fuse
 
 	withheldSince instant
+	unanswered    int // the QoS 1 and 2 deliveries that the broker certainly sees as in flight
 }
 
 // A request is a packet that awaits its acknowledgment.
