@@ -139,7 +139,7 @@ func (c *Client) enqueueHeld(e heldSubscription, cause error) (ok bool) {
 	h, w, name := c.subs.makeHeld(), e.w, e.request().name()
 	size := subscriptionSize(name)
 	if w.held == 0 {
-		if h.filters >= min(c.policy.subscriptions, maxHeldFilters) {
+		if h.filters+len(w.Codes) > min(c.policy.subscriptions, maxHeldFilters) {
 			return false
 		}
 		w.heldSize = w.estimateSize()
