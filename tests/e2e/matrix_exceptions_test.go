@@ -25,6 +25,11 @@ func exceptions() []exception {
 			events: []string{"full-disk", "full-disk-new-session"}, apps: []string{"java-3"},
 			reason: "we refuse what we cannot store, which takes a disconnect in MQTT 3, and the app does not reconnect",
 		},
+		{
+			events: []string{"full-disk-new-session"}, apps: []string{"go-3", "java-5", "java-reconnect-3", "java-reconnect-5"},
+			reason:    "we refuse a new session that we cannot store, and the library does not retry its first CONNECT",
+			dependsOn: "how much of the space that the broker frees in an emergency is left when the app connects",
+		},
 		{events: []string{"acl-granted"}, reason: "we refuse a forbidden subscription, and no library repeats it"},
 		{events: []string{"denied-will"}, reason: "we refuse a client whose will is forbidden"},
 		{
