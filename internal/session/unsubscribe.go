@@ -34,9 +34,27 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 	err := c.handOverBacklogs(ending.all)
 	if err == nil && len(ending.all) > 0 {
 		c.endSubscriptions(ending.all, w)
+	} else if err == nil {
+		c.awaitEarlierChanges(w)
 	}
 	w.complete(-1, err)
 	return nil
+}
+
+// awaitEarlierChanges makes an UNSUBACK with nothing to store wait behind the changes in flight.
+// One of them may be the removal of the same filter, and the subscription returns if that fails.
+func (c *Client) awaitEarlierChanges(w *suback) {
+	c.changeMu.Lock()
+	defer c.changeMu.Unlock()
+	c.mu.Lock()
+	if c.expiry == 0 || c.in.otherAcks == 0 || c.hasEnded() {
+		c.mu.Unlock()
+		return
+	}
+	w.pending++
+	progress := c.out.progress.buildChangeLocked()
+	c.mu.Unlock()
+	c.m.opts.Store.Change(progress, w, 0)
 }
 
 // unsubscribeHeld cancels the waiting requests for a filter, and reports whether there were any.
