@@ -66,7 +66,7 @@ func TestSkippedMessageIsRarelyUploaded(t *testing.T) {
 		edge.awaitState("connected")
 		device, sub := edge.client("device"), cloud.subscriber("sub", "t")
 		device.Publish("t", strings.Repeat("x", 2000), 1)
-		testutil.Eventually(t, "the message is set aside", func() bool { return edge.status().SetAside == 1 })
+		edge.await("the message is set aside", func(s *admin.Bridge) bool { return s.SetAside == 1 })
 		device.Publish("t", "small", 1)
 		sub.ReceiveMessage("t", "small", 1)
 

@@ -157,7 +157,7 @@ func (o *ordering) sendCopiesLocked() {
 		if len(s.copies) == 0 {
 			s.copies = nil
 		}
-		if e := o.out.window.Get(b.id); e != nil && !e.Released && !o.out.isRevokedLocked(&b, e) {
+		if o.out.mayContinueLocked(&b) {
 			o.out.writer.write(&b.rec, &b.delivery, b.id)
 		}
 		o.noteSentLocked(&b.rec, &b.delivery)

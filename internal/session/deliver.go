@@ -301,6 +301,12 @@ func (out *sender) checkAssignedLocked(rec *store.Record, group string) (read re
 	return out.authz.checkReadLocked(rec.Topic), drop.DeniedByServer
 }
 
+// mayContinueLocked reports whether a QoS 1 or 2 delivery that had to wait is still to be sent.
+func (out *sender) mayContinueLocked(b *pendingDelivery) bool {
+	e := out.window.Get(b.id)
+	return e != nil && !e.Released && !out.isRevokedLocked(b, e)
+}
+
 // isRevokedLocked reports whether the client has lost permission to read the message in b since the
 // delivery was created, or whether a QoS 1 message has expired since. If so, it queues the delivery
 // for the resender, which abandons it.

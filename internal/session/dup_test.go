@@ -24,8 +24,7 @@ func TestDupAfterDisconnectDuringCatchUp(t *testing.T) {
 			sub.wantPublish("t", p, 1)
 		}
 		b.crash()
-		narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
-		sub, _ = b.connect(mqtt.V5, "sub", keep, narrow)
+		sub, _ = b.connect(mqtt.V5, "sub", keep, oneAtATime)
 		if p := sub.wantPublish("t", "0", 1); !p.Dup {
 			t.Error("message 0 was resent without DUP")
 		}

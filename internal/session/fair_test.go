@@ -32,8 +32,7 @@ func TestNoQueueStarves(t *testing.T) {
 
 func testNoQueueStarves(t *testing.T, filter, busy string) {
 	b := newBroker(t)
-	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
-	sub, _ := b.connect(mqtt.V5, "sub", keep, narrow)
+	sub, _ := b.connect(mqtt.V5, "sub", keep, oneAtATime)
 	sub.subscribe(filter, 1)
 	sub.gone()
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -43,7 +42,7 @@ func testNoQueueStarves(t *testing.T, filter, busy string) {
 		waits[topicIn(q)] = true
 	}
 	pub.send(busy, "missed too", 1)
-	sub, _ = b.connect(mqtt.V5, "sub", keep, narrow)
+	sub, _ = b.connect(mqtt.V5, "sub", keep, oneAtATime)
 	const turns = 20 // per queue
 	for range turns * queues {
 		p := new(mqtt.Publish)

@@ -104,7 +104,7 @@ func TestTemporaryRefusalsBecomeCloses(t *testing.T) {
 				if !silent {
 					got := cl.packetOf(mqtt.CONNACK).body[1]
 					if want := c.code; (v == mqtt.V5 && got != byte(want)) || (v != mqtt.V5 && got != want.ReturnCode()) {
-						t.Errorf("CONNACK has the code %#x, want that of %v", got, want)
+						t.Errorf("CONNACK has the code %#x, want the code for %v", got, want)
 					}
 				}
 				cl.wantOnlyClose()

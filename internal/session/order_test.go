@@ -74,13 +74,12 @@ func TestOrderBehindBacklog(t *testing.T) {
 func TestRetainedComesAfterBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, meta)
-		narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 		b.watch().gone()
 		pub, _ := b.connect(mqtt.V5, "pub")
 		pub.send("w/c", "first", 1)
 		pub.send("w/c", "offline", 1, retainedBirth)
 		pub.send("w/c", "online", 0, retainedBirth)
-		watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
+		watch, _ := b.connect(mqtt.V5, "watch", keep, oneAtATime)
 		first := watch.wantPublish("w/c", "first", 1)
 		watch.subscribe("w/#", 2)
 		watch.accept(first)

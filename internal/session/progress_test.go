@@ -38,7 +38,6 @@ func TestProgressWhileCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// the test calls checkpoint itself
 		b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
-		narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
 		sub.subscribe("t", 1)
 		sub.gone()
@@ -46,7 +45,7 @@ func TestProgressWhileCatchingUp(t *testing.T) {
 		for i := range 5 {
 			pub.send("t", fmt.Sprint(i), 1)
 		}
-		sub, _ = b.connect(mqtt.V5, "sub", keep, narrow)
+		sub, _ = b.connect(mqtt.V5, "sub", keep, oneAtATime)
 		for i := range 3 {
 			sub.accept(sub.wantPublish("t", fmt.Sprint(i), 1))
 		}

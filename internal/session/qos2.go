@@ -183,7 +183,7 @@ func (q *qos2Sender) writeLocked(rec *store.Record, d *delivery, id uint16) {
 // client has lost permission to read it. It is also not sent if the client received it on an
 // earlier connection and has acknowledged it in the meantime.
 func (q *qos2Sender) writePendingLocked(b *pendingDelivery) {
-	if e := q.out.window.Get(b.id); e != nil && !e.Released && !q.out.isRevokedLocked(b, e) {
+	if q.out.mayContinueLocked(b) {
 		q.writeLocked(&b.rec, &b.delivery, b.id)
 	} else {
 		q.out.order.noteSentLocked(&b.rec, &b.delivery)

@@ -98,8 +98,8 @@ func (e *event) startsWell(isMosquitto bool) bool {
 	return e.happen != nil || isMosquitto
 }
 
-// checkReference makes sure that mosquitto sets a standard. No cell could be worse than those of a
-// broken app, broker or check.
+// checkReference makes sure that mosquitto sets a standard. If an app, the broker or a check were
+// broken, no cell could be worse.
 func checkReference(s *site, outcomes []outcome) {
 	var stopped []string
 	for i, a := range s.apps {
