@@ -57,8 +57,11 @@ func TestAPIIsPaced(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		expectSilence(t, s, 4*time.Second)
-		s.ReceiveMessage("t/x", "1", 0) // The wait has a limit.
+		began := time.Now()
+		s.ReceiveMessage("t/x", "1", 0)
+		if took := time.Since(began); took != 5*time.Second {
+			t.Errorf("the message was held for %v instead of the limit", took)
+		}
 	})
 }
 

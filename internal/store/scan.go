@@ -114,11 +114,10 @@ func (s *Scan) awaitPage(ctx context.Context) (recs []Record, next int64, err er
 			return recs, next, err
 		}
 
-		left := time.Until(deadline)
-		if left <= 0 {
+		// If ctx is done, readPage cancels the query and reports that.
+		if !syncutil.SleepWithin(ctx, pause, deadline) && ctx.Err() == nil {
 			return nil, 0, ErrStalled
 		}
-		syncutil.Sleep(ctx, min(pause, left))
 	}
 }
 

@@ -54,9 +54,10 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		// A denied route request wraps both errors. After a successful creation, the topic seems
 		// to be missing only because the name servers are late.
 		isMissing := errors.Is(err, remoting.ErrTopicNotExist) && !errors.Is(err, ErrRefused)
+		var waitEnd time.Time
 		switch {
 		case err == nil:
-			err = c.checkRoute(t, created, routeDeadline)
+			waitEnd, err = c.checkRoute(t, created, routeDeadline)
 		case isMissing && created == nil:
 			var createErr error
 			created, createErr = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name))
@@ -68,7 +69,7 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		}
 
 		// When the time is up, a route with only some of the brokers is better than none.
-		syncutil.Sleep(ctx, wait)
+		syncutil.SleepWithin(ctx, wait, waitEnd)
 		if ctx.Err() != nil {
 			if len(t.Writable()) > 0 {
 				return nil
@@ -80,19 +81,21 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 }
 
 // checkRoute returns nil if messages may be sent on the current route of t, and otherwise the
-// reason to wait. A route that is still growing would move MQTT topics to other queues, and break
-// the order of their messages. If the caller has just created t, created lists the brokers that
-// have it, and the route has to include them until the deadline has passed.
-func (c *Cluster) checkRoute(t *Topic, created []string, deadline time.Time) error {
-	switch {
-	case created == nil && c.mayBeInCreation(t):
-		return fmt.Errorf("topic %q is not on all brokers yet", t.Name)
+// reason to wait, with the time at which that reason expires, if it does. A route that is still
+// growing would move MQTT topics to other queues, and break the order of their messages. If the
+// caller has just created t, created lists the brokers that have it, and the route has to include
+// them until the deadline.
+func (c *Cluster) checkRoute(t *Topic, created []string, deadline time.Time) (waitEnd time.Time, err error) {
+	switch end, isInCreation := c.mayBeInCreation(t); {
+	case created == nil && isInCreation:
+		return end, fmt.Errorf("topic %q is not on all brokers yet", t.Name)
 	case len(t.Writable()) == 0:
-		return fmt.Errorf("no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
-	case time.Now().After(deadline) || t.isOnAll(created):
-		return nil
+		return time.Time{}, fmt.Errorf(
+			"no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
+	case time.Until(deadline) <= 0 || t.isOnAll(created):
+		return time.Time{}, nil
 	}
-	return fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
+	return deadline, fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
 }
 
 // EnsureTopic is like EnsureTopicLocked, but acquires t.CreateLock itself.
@@ -121,18 +124,20 @@ func (t *Topic) isOnAll(brokers []string) bool {
 }
 
 // mayBeInCreation reports whether another node or mqadmin may still be creating t on the remaining
-// brokers. With the partial route, this node would choose other queues than the other nodes until
-// its next refresh, and a publisher that moves between them would lose its order.
-func (c *Cluster) mayBeInCreation(t *Topic) bool {
+// brokers, and until when this node assumes so. With the partial route, this node would choose
+// other queues than the other nodes until its next refresh, and a publisher that moves between them
+// would lose its order.
+func (c *Cluster) mayBeInCreation(t *Topic) (until time.Time, ok bool) {
 	masters := c.Masters()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if topic.Reserved(t.Name) || time.Since(t.foundAt) >= c.maxCreationWait() {
-		return false
+	until = t.foundAt.Add(c.maxCreationWait())
+	if topic.Reserved(t.Name) || time.Until(until) <= 0 {
+		return until, false
 	}
 	// Nobody can create the topic on a broker that is down, and nobody should on a retired one.
-	return slices.ContainsFunc(masters, func(b *Broker) bool {
+	return until, slices.ContainsFunc(masters, func(b *Broker) bool {
 		return b.MayRead() && !b.IsRetired() && t.hostOnLocked(b) == nil
 	})
 }

@@ -64,11 +64,11 @@ func (l *Messages) findOriginals(q *logical.Log, d *originalFinder) {
 		}
 		for {
 			at, err := finder.FindOriginal(c.at)
-			if err == nil || l.producer.Elapsed() >= c.deadline || l.ctx.Err() != nil {
+			deadline := time.Now().Add(c.deadline - l.producer.Elapsed())
+			if err == nil || !syncutil.SleepWithin(l.ctx, cluster.RetryDelay, deadline) {
 				c.done(at, err)
 				break
 			}
-			syncutil.Sleep(l.ctx, cluster.RetryDelay)
 		}
 	}
 }

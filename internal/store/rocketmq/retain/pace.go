@@ -41,9 +41,9 @@ func (l *Messages) MustPaceRetained(topic, user string) bool {
 // the same moment.
 func (l *Messages) PaceRetained(topic, user string, keepWaiting func() bool) {
 	l.opts.Stats.RetainedPaced.Add(1)
-	began := time.Now()
+	deadline := time.Now().Add(maxPace)
 	for poll := minPacePoll; keepWaiting() && l.MustPaceRetained(topic, user); poll = min(2*poll, maxPacePoll) {
-		if time.Since(began) >= maxPace || !syncutil.Sleep(l.ctx, poll) {
+		if !syncutil.SleepWithin(l.ctx, poll, deadline) {
 			return
 		}
 	}

@@ -260,7 +260,7 @@ func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	}
 	longer := min(2*wait, cluster.MaxBackoff)
 	if len(retry) > 0 {
-		l.opts.Producer.RunLater(wait, func() { w.send(retry, longer) })
+		l.opts.Producer.RunLater(w.limitPause(wait, retry), func() { w.send(retry, longer) })
 		return
 	}
 	w.mu.Lock()
@@ -271,8 +271,21 @@ func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	case closing: // The store is closing, so each remaining message gets one last attempt.
 		w.send(next, wait)
 	default:
-		l.opts.Producer.RunLater(wait, func() { w.send(next, longer) })
+		l.opts.Producer.RunLater(w.limitPause(wait, next), func() { w.send(next, longer) })
 	}
+}
+
+// limitPause shortens the pause before the next attempt, so that it ends at the first deadline in
+// batch. MinBackoff remains, because each of thousands of records may have a deadline of its own.
+func (w *Writer) limitPause(pause time.Duration, batch []Record) time.Duration {
+	if w.log.opts.Elapsed == nil {
+		return pause
+	}
+	now := w.log.opts.Elapsed()
+	for i := range batch {
+		pause = min(pause, batch[i].Deadline-now)
+	}
+	return max(pause, cluster.MinBackoff)
 }
 
 // noteFailure records that the broker did not accept a message, and returns the error with context.

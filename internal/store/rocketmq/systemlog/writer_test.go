@@ -145,6 +145,34 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 	})
 }
 
+// The backoff delays no record beyond its deadline, whether the record is in the first message or
+// has waited behind it.
+func TestBackoffEndsAtTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := testkit.StartPeer(t)
+		p.On(func(r *remotingtest.Request) bool {
+			if isWrite(r) {
+				r.Reply(2, "busy", nil, nil)
+			}
+			return isWrite(r)
+		})
+		began := time.Now()
+		elapsed := func() time.Duration { return time.Since(began) }
+		w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) {}, Elapsed: elapsed}).Queues[0].Writer
+
+		deadlines := []time.Duration{2500 * time.Millisecond, 2600 * time.Millisecond, 4 * time.Second}
+		failedAt := make(chan time.Duration, len(deadlines))
+		for _, deadline := range deadlines {
+			w.Append(Record{Data: []byte("a"), Deadline: deadline, Done: func(error) { failedAt <- elapsed() }})
+		}
+		for _, want := range deadlines {
+			if got := <-failedAt; got != want {
+				t.Errorf("a record with the deadline %v failed after %v", want, got)
+			}
+		}
+	})
+}
+
 // A record above the broker's size limit is refused, and delays no other record. Records that are
 // only too large together are written separately.
 func TestOversizedRecordIsRefused(t *testing.T) {
