@@ -20,8 +20,11 @@ const clusterTemplate = `# Every node of the cluster gets a copy of this directo
 dataDir=` + config.StateDirVariable + `
 NAMESRV_ADDR=%s
 
-# Lets a load balancer check /readyz on port 9090, which has no authentication.
-#exporterAddress=*`
+# A load balancer needs the next two keys (docs/rocketmq/cluster.md). The first lets it check
+# /readyz on port 9090, which has no authentication. Set the second to its address if it passes on
+# the clients' addresses in PROXY headers, as the manual's HAProxy configuration does.
+#exporterAddress=*
+#proxyProtocolTrustedIPs=192.0.2.10`
 
 const (
 	// secretsFile holds the variables of the packaged service.
