@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -134,8 +135,10 @@ func (c *Client) publishLostEvents(prefix string) {
 			continue
 		}
 		s, _ := m.opts.Store.Load(earlier.Client)
-		for s != nil && s.Will != nil && s.ConnectedElsewhere && !c.hasEnded() && time.Now().Before(deadline) {
-			time.Sleep(poll)
+		for s != nil && s.Will != nil && s.ConnectedElsewhere && !c.hasEnded() {
+			if !syncutil.SleepWithin(context.Background(), poll, deadline) {
+				break
+			}
 			s, _ = m.opts.Store.Load(earlier.Client)
 		}
 		if s != nil && s.ConnectedElsewhere && c.hasEnded() { // the other connection may be newer
