@@ -215,6 +215,10 @@ func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 	if fault := c.admitMemory(p, early, w); fault != nil {
 		return fault
 	}
+	// The client may have connected to another node while the checks waited for the store.
+	if c.hasGivenUp() {
+		return c.m.gaveUp()
+	}
 	if fault := c.checkTimeout(will.MayCancel(early)); fault != nil {
 		return fault
 	}

@@ -94,9 +94,10 @@ func (c *Consumer) takeSession() (*store.Session, error) {
 	c.mu.Lock()
 	c.acquire(holdsClientID)
 	c.mu.Unlock()
-	// A client may have used the ID before the consumer was configured.
+	// A client may have used the ID before the consumer was configured. It loses the ID even if it
+	// is connected.
 	if other, err := c.m.opts.Store.Load(c.id); err == nil && other != nil && other.Principal != c.principal {
-		if err := c.deleteOtherUsersSession(other); err != nil {
+		if err := c.deleteOtherUsersSession(other, 0); err != nil {
 			return nil, err
 		}
 	}

@@ -147,7 +147,7 @@ func (c *Client) publishLostEvents(prefix string) {
 		if s != nil && s.Will != nil {
 			m.wills.PublishEarly(store.PendingWill{Client: s.Client, Will: s.Will})
 		}
-		_ = m.wills.Await(earlier.Client, publishTimeout) // a failure has been logged
+		_ = m.wills.Await(earlier.Client, publishTimeout, nil) // a failure has been logged
 	}
 }
 

@@ -48,9 +48,16 @@ func (s unwrappingStore) Get(at store.Position) (store.Record, error) {
 // this broker can verify. It returns the session as it is stored afterwards.
 func (c *Client) adoptSession(s *store.Session) (*store.Session, error) {
 	sessions := c.m.opts.Store
+	revision, err := c.m.offlineRevision(s)
+	if err != nil {
+		return nil, err
+	}
+
 	// Only the previous principal may connect, and only a connected session can change its
 	// principal.
-	s, err := sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry})
+	s, err = sessions.Connect(&store.Change{
+		Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry, Revision: revision,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -12,9 +13,26 @@ import (
 // store later notifies the node if another node takes over. A session that is loaded before
 // Store.Connect may be stale.
 
+// maxStoredSessionChecks limits how often one CONNECT finds that the stored session has changed.
+const maxStoredSessionChecks = 3
+
 // checkStoredSession runs the checks that are possible before this node owns the session. early is
 // the currently stored session, which another node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
+	// If the store refuses to adopt or replace the session, this node has read the reason by then.
+	for range maxStoredSessionChecks {
+		early, fault = c.checkStoredSessionOnce(p)
+		if fault == nil || !errors.Is(fault.Cause(), store.ErrTakenOver) {
+			break
+		}
+	}
+	return early, fault
+}
+
+func (c *Client) checkStoredSessionOnce(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
+	if c.hasGivenUp() { // its CONNECT must not replace a session that has begun since
+		return nil, c.m.gaveUp()
+	}
 	early, err := c.m.opts.Store.Load(c.id)
 	if err != nil {
 		return nil, c.connackFault(err)
@@ -64,16 +82,38 @@ func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	if old.ConnectedElsewhere || (c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing) {
 		return otherUsersIDFault(old.Principal, ownerHint)
 	}
-	if err := c.deleteOtherUsersSession(old); err != nil {
+	revision, err := c.m.offlineRevision(old)
+	if err == nil {
+		err = c.deleteOtherUsersSession(old, revision)
+	}
+	if err != nil {
 		return c.connackFault(err)
 	}
 	return nil
 }
 
-func (c *Client) deleteOtherUsersSession(old *store.Session) error {
+// offlineRevision returns the store.Change.Revision for a change that is made in the name of a
+// session's user, and is right only while that user's client is offline. The log would otherwise
+// take the change for a reconnect, and let it end a connection that this node has not read of yet.
+func (e *env) offlineRevision(s *store.Session) (uint64, error) {
+	revision, err := e.opts.Store.Revision(s.Client)
+	if err != nil {
+		return 0, err
+	}
+
+	// The revision may be newer than s.
+	current, err := e.opts.Store.Load(s.Client)
+	if err == nil && (current == nil || current.Principal != s.Principal || current.ConnectedElsewhere) {
+		err = store.ErrTakenOver
+	}
+	return revision, err
+}
+
+// deleteOtherUsersSession deletes a session if it has the given store.Change.Revision.
+func (c *Client) deleteOtherUsersSession(old *store.Session, revision uint64) error {
 	// The change uses the previous owner's principal, so that nodes of every version accept it.
 	if _, err := c.m.opts.Store.Connect(&store.Change{
-		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true,
+		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true, Revision: revision,
 	}); err != nil {
 		return err
 	}
@@ -93,10 +133,15 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 	if p.CleanStart && expiry == 0 && will == nil && early == nil {
 		c.m.opts.Store.Announce(c.id, c.principal)
 	} else {
-		old, err = c.m.opts.Store.Connect(&store.Change{
+		request := &store.Change{
 			Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: expiry, Clean: p.CleanStart, Will: will,
-			WaitUntil: c.waitInStoreUntil,
-		})
+			WaitUntil: c.waitInStoreUntil, Yields: true,
+		}
+		old, err = c.m.opts.Store.Connect(request)
+		// If the client has given up on this node, the other connection is its next attempt.
+		for errors.Is(err, store.ErrOvertaken) && !c.hasGivenUp() && c.connectTime().Left > 0 {
+			old, err = c.m.opts.Store.Connect(request)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -160,7 +160,7 @@ func storeFault(err error) *mqtt.Error {
 	switch {
 	case errors.Is(err, store.ErrPrincipal):
 		return say(mqtt.NotAuthorized, otherUsersID, "")
-	case errors.Is(err, store.ErrTakenOver):
+	case errors.Is(err, store.ErrTakenOver), errors.Is(err, store.ErrOvertaken):
 		return say(mqtt.SessionTakenOver, takenElsewhere, "")
 	case errors.Is(err, store.ErrFull):
 		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")

@@ -93,7 +93,7 @@ func (c *Client) publishEarlierWills() *mqtt.Error {
 			return nil
 		}
 	}
-	if err := c.m.wills.Await(c.id, c.connectTime().Left); err != nil {
+	if err := c.m.wills.Await(c.id, c.connectTime().Left, c.hasEnded); err != nil {
 		fault := &mqtt.Error{
 			Code: mqtt.ServerUnavailable, Reason: "the will of the client's previous connection could not be stored",
 			LogFields: []any{"err", err}, Unanswered: errors.Is(err, store.ErrNoTurn),

@@ -37,6 +37,7 @@ type Sessions interface {
 	//
 	//   - ErrPrincipal: the session belongs to another principal.
 	//   - ErrTakenOver: another node has taken the client over in the meantime.
+	//   - ErrOvertaken: see Change.Yields.
 	//   - ErrUnavailable: the owner cannot be determined at the moment.
 	Connect(c *Change) (old *Session, err error)
 	// Announce replaces Connect for a session that starts clean and ends with its connection. It
@@ -360,6 +361,9 @@ type Change struct {
 	// Sessions.Revision has another value at the change's place in the log, or the client is
 	// connected. It is not stored.
 	Revision uint64
+	// Yields makes Sessions.Connect return ErrOvertaken instead of taking over a connection that
+	// may be newer, so that the caller can check whether its client still waits. It is not stored.
+	Yields bool
 	// WaitUntil, if not nil, is called by Sessions.Connect if it has to wait for other CONNECTs,
 	// and returns when to give up with ErrNoTurn. It is not stored.
 	WaitUntil func() time.Time

@@ -53,6 +53,9 @@ var (
 	// ErrTakenOver means that another node owns the client ID, so this node's changes to the
 	// session are rejected.
 	ErrTakenOver = errors.New("store: session taken over")
+	// ErrOvertaken means that a Connect with Change.Yields has had no effect, because another node
+	// has accepted the client since the call.
+	ErrOvertaken = errors.New("store: another connection came first")
 )
 
 // IsPermanent reports whether a message that failed with err can never be stored, by any node.

@@ -22,7 +22,11 @@ var ErrTimeout = errors.New("timed out waiting for the store")
 
 // Await publishes the wills of the client's earlier connections that are due, and waits until none
 // remain, for at most maxWait.
-func (p *Publisher) Await(client string, maxWait time.Duration) error {
+//
+// It also returns nil once hasEnded, which may be nil, reports that the waiting connection has
+// ended. If another node has taken that connection over, its own will is listed too, and stays
+// undecided until the connection has gone.
+func (p *Publisher) Await(client string, maxWait time.Duration, hasEnded func() bool) error {
 	var timeout <-chan time.Time
 	for poll := minWillPoll; ; poll = min(2*poll, store.MaxWillPoll) {
 		// The store is checked before this node's list of wills in flight, because the store
@@ -32,7 +36,7 @@ func (p *Publisher) Await(client string, maxWait time.Duration) error {
 			return err
 		}
 		w := p.first(client)
-		if w == nil && len(earlier) == 0 {
+		if (w == nil && len(earlier) == 0) || (hasEnded != nil && hasEnded()) {
 			return nil
 		}
 

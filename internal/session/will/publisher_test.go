@@ -109,11 +109,11 @@ func TestRefusedWillsDoNotBlockLaterOnes(t *testing.T) {
 func TestAwaitEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s := newFlakyPublisher(1, time.Minute)
-		if err := p.Await("0", time.Second); !errors.Is(err, ErrTimeout) {
+		if err := p.Await("0", time.Second, nil); !errors.Is(err, ErrTimeout) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		p.Wait()
-		if err := p.Await("0", time.Second); err != nil || s.attempts != 1 {
+		if err := p.Await("0", time.Second, nil); err != nil || s.attempts != 1 {
 			t.Errorf("got %v after %d attempts, want success after one", err, s.attempts)
 		}
 	})

@@ -26,9 +26,6 @@ type chain struct {
 	// willSteps are sent before the queued changes, regardless of which node owns the client ID.
 	willSteps []queuedChange
 	request   *connectRequest // the connection that is waiting to own the client ID, or nil
-	// nextRequest is a connection request that is deferred until the previous connection's session
-	// has been handed off, or nil.
-	nextRequest *connectRequest
 	// In roleHandingOff, final is the change to send to the new owner in the final record.
 	final    *queuedChange
 	deadline time.Time
@@ -70,15 +67,35 @@ type queuedChange struct {
 	// revision, unless 0, is that of the only head on which the change may be based. The base rule
 	// then makes every node reject the change if another record has come first.
 	revision uint64
+	// needsOwner means that the change only ends this node's ownership. If it were written without
+	// that, it would delete a session that another connection has left.
+	needsOwner bool
 }
 
 // isObsolete reports whether the change may no longer be written.
 func (i *queuedChange) isObsolete(node uint64, h *head) bool {
-	return (i.node != 0 && i.node != node) || (i.revision != 0 && i.revision != h.revision())
+	return (i.node != 0 && i.node != node) || (i.revision != 0 && i.revision != h.revision()) || (i.needsOwner && h.owner != node)
 }
 
 // endsConnection reports whether the change ends a connection, with or without its session.
 func (i *queuedChange) endsConnection() bool { return i.kind == store.Detach || i.kind == store.Remove }
+
+// lastChange returns the change that ends the chain's connection, or nil if it has not arrived. A
+// further such change is a deletion by an operator or an expiry.
+func (ch *chain) lastChange() *queuedChange {
+	var inFlight []queuedChange
+	if f := ch.inFlight; f != nil && !f.stale {
+		inFlight = f.items
+	}
+	for _, list := range [][]queuedChange{inFlight, ch.queued} {
+		if i := slices.IndexFunc(list, func(it queuedChange) bool { return it.endsConnection() }); i >= 0 {
+			return &list[i]
+		}
+	}
+	return ch.final
+}
+
+func (ch *chain) hasEnded() bool { return ch.lastChange() != nil }
 
 func (i *queuedChange) notifyCaller(err error) {
 	if i.done != nil {
@@ -100,8 +117,11 @@ type connectRequest struct {
 	abandoned      bool                              // the caller has stopped waiting
 	// rejected means that a connect record for this request was read back and rejected.
 	rejected bool
-	// superseded means that the client has since connected to another node; see noteRival.
-	superseded bool
+
+	// askedAt is the time of a request with store.Change.Yields, by Options.Now. overtaken means
+	// that another node's connect record has been stored since; see rival.go.
+	askedAt   time.Time
+	overtaken bool
 }
 
 // inFlightRecord is a record that this node has appended but not read back yet.
@@ -109,8 +129,9 @@ type inFlightRecord struct {
 	record
 	items    []queuedChange
 	readBack *outcome // the record's outcome, if it was read back before the queue was ready
-	// stale means that the record's changes must not be retried. They were made while this node did
-	// not own the client ID, and another node has owned it since.
+	// stale means that the record's changes must not be retried, because another connection has
+	// asked for the client ID since. That does not apply to the changes of a node that is handing
+	// off.
 	stale bool
 
 	request   *connectRequest // set for a connect record
@@ -253,13 +274,13 @@ func (w *writer) lockChain(client string) (*chain, error) {
 // acceptChange adds a change to the chain, or returns the reason why it is refused.
 func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
 	switch ends := it.endsConnection(); {
-	case ch.role == roleHandingOff && ends:
+	case ch.role == roleHandingOff && ends && !ch.hasEnded():
 		ch.final = &it
 	case ch.role == roleHandingOff:
 		w.advance(ch, e)
 		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTakenOver)
 	// Without the end of its connection, a client would stay connected, and its will unpublished.
-	case (!ends || ch.role != roleOwner) && w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending:
+	case (!ends || ch.role != roleOwner) && !it.needsOwner && w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending:
 		w.stats.Refused.Add(1)
 		w.advance(ch, e)
 		return fmt.Errorf("%d bytes of session changes are already pending: %w", w.pendingBytes, store.ErrUnavailable)
@@ -291,9 +312,6 @@ func sortByKey(list []*chain) []*chain {
 // advance drives the chain's state machine. It sends the next record unless one is in flight or the
 // queue is not ready, and it deletes the chain if there is nothing left to do. mu must be held.
 func (w *writer) advance(ch *chain, e *effects) {
-	if ch.role != roleHandingOff {
-		w.submitNextConnect(ch, e)
-	}
 	// In both cases, the base for the next record is not known yet.
 	if ch.inFlight != nil || !w.local[ch.q].ready {
 		return
@@ -345,6 +363,9 @@ func (w *writer) advanceConnectLocked(ch *chain, e *effects) {
 		ch.request, ch.role = nil, roleOutsider
 		w.reconcile(ch, e)
 		w.advance(ch, e)
+	case ch.request.overtaken && (ch.request.done != nil || ch.hasEnded()):
+		w.failConnect(ch, store.ErrOvertaken, e)
+		w.advance(ch, e)
 	case ch.request.revision != 0 && (ch.request.revision != h.revision() || h.owner != 0):
 		w.failConnect(ch, store.ErrTakenOver, e)
 		w.advance(ch, e)
@@ -376,22 +397,22 @@ func (w *writer) sendFinal(ch *chain, e *effects) {
 // finishHandoff completes the connection's last change once the final record has been accepted or
 // is no longer needed.
 func (w *writer) finishHandoff(ch *chain, e *effects) {
-	final := ch.final
-	e.call(func() { final.notifyCaller(nil) })
-	ch.final, ch.role, ch.refused = nil, roleOutsider, false
-	switch {
+	ch.endHandoff(e)
+	ch.role = roleOutsider
 	// this node owns the ID through an abandoned connect record, or an accepted duplicate of a
 	// refused one
-	case ch.head.owner == w.local[ch.q].nodeID:
+	if ch.head.owner == w.local[ch.q].nodeID {
 		ch.role = roleReleasing
-		w.advance(ch, e)
-		return
-	case len(ch.willSteps) > 0 || len(ch.withdraw) > 0:
-		w.advance(ch, e)
-		return
 	}
-	delete(w.chains, ch.key)
-	w.submitNextConnect(ch, e)
+	w.advance(ch, e)
+}
+
+// endHandoff clears the state of roleHandingOff.
+func (ch *chain) endHandoff(e *effects) {
+	if final := ch.final; final != nil {
+		e.call(func() { final.notifyCaller(nil) })
+	}
+	ch.final, ch.refused = nil, false
 }
 
 // sendChanges sends as many queued changes as fit into one record.
@@ -468,10 +489,8 @@ func (w *writer) failAll(ch *chain, err error, e *effects) {
 	if final := ch.final; final != nil {
 		e.call(func() { final.notifyCaller(err) })
 	}
-	for _, j := range []*connectRequest{ch.request, ch.nextRequest} {
-		if j != nil {
-			e.call(func() { j.fail(err) })
-		}
+	if j := ch.request; j != nil {
+		e.call(func() { j.fail(err) })
 	}
-	ch.queued, ch.willSteps, ch.inFlight, ch.final, ch.request, ch.nextRequest = nil, nil, nil, nil, nil, nil
+	ch.queued, ch.willSteps, ch.inFlight, ch.final, ch.request = nil, nil, nil, nil, nil
 }

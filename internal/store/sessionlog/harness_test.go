@@ -215,6 +215,9 @@ func (w *world) settle() {
 	}
 }
 
+// pass moves the clock without a tick.
+func (w *world) pass(d time.Duration) { w.now = w.now.Add(d) }
+
 // tick advances the clock by one heartbeat interval, ticks all nodes and settles.
 func (w *world) tick() {
 	w.t.Helper()

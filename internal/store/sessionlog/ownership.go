@@ -3,7 +3,6 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -37,14 +36,24 @@ func (w *writer) whyUnavailable(q int) error {
 // Announce is like Connect for a session that ends with its connection, except that the caller does
 // not wait for the result. Options.Taken is called on the node that owned the client ID before. It
 // is called on this node if another node takes the client ID later, or if the ID belongs to another
-// principal. A store.Remove change ends the ownership.
+// principal. Gone ends the ownership.
 func (w *writer) Announce(client, principal string) {
-	w.requestOwnership(&store.Change{Kind: store.Connect, Client: client, Principal: principal, Clean: true}, nil)
+	w.requestOwnership(&store.Change{Kind: store.Connect, Client: client, Principal: principal, Clean: true, Yields: true}, nil)
+}
+
+// Gone ends a connection that has no stored session; see store.Sessions.
+func (w *writer) Gone(client string) {
+	body := view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: client})
+	// An error means that there is no ownership to end, or that the Core has stopped.
+	_ = w.enqueue(client, queuedChange{kind: store.Remove, body: body, needsOwner: true})
 }
 
 func (w *writer) requestOwnership(ch *store.Change, done func(*store.Session, error)) {
 	j := &connectRequest{
 		body: view.AppendChange(nil, ch), principal: ch.Principal, expiry: ch.Expiry, clean: ch.Clean, revision: ch.Revision, done: done,
+	}
+	if ch.Yields {
+		j.askedAt = w.opts.Now()
 	}
 	if ch.Will != nil {
 		j.willID = ch.Will.ID
@@ -63,45 +72,37 @@ func (j *connectRequest) fail(err error) {
 }
 
 // submitConnect starts to acquire a client ID. The request replaces an earlier one for which no
-// caller is waiting, such as one from Announce. If the previous connection still has to hand off
-// its session to another node, the request is deferred until that is done.
+// caller is waiting, such as one from Announce.
+//
+// A node has one connection per client ID, so the previous one has ended, and all later changes
+// belong to the new one. The chain must not wait for anything on behalf of the previous connection,
+// or it would take those changes for that connection's.
 func (w *writer) submitConnect(client string, j *connectRequest) {
 	chain, err := w.lockChain(client)
 	if err != nil {
 		j.fail(err)
 		return
 	}
-	waited := chain.request != nil && chain.request.done != nil && !chain.request.abandoned
-	if chain.role == roleHandingOff {
-		waited = chain.nextRequest != nil && chain.nextRequest.done != nil
-	}
-	if waited { // the caller broke the contract of Connect; keep the earlier request
+	// The caller has broken the contract of Connect, so the earlier request stays.
+	if chain.request != nil && chain.request.done != nil {
 		w.mu.Unlock()
 		j.fail(fmt.Errorf("client %.200q: its previous connection has not ended yet: %w", client, store.ErrUnavailable))
 		return
 	}
-	if chain.role == roleHandingOff {
-		chain.nextRequest = j
-		w.mu.Unlock()
-		return
-	}
+
 	var e effects
 	delete(w.waiting, chain)
+	// A connection with a stored session keeps its client ID until it has handed the session off.
+	chain.endHandoff(&e)
 	// these changes would end the session that is about to start or resume
 	w.rejectQueued(chain, (*queuedChange).endsConnection, &e)
+	if chain.inFlight != nil {
+		chain.inFlight.stale = true
+	}
 	chain.role, chain.request = roleConnecting, j
 	w.advance(chain, &e)
 	w.mu.Unlock()
 	e.run(w.env)
-}
-
-// submitNextConnect submits the request that was deferred until the previous connection's handoff,
-// if there is one.
-func (w *writer) submitNextConnect(ch *chain, e *effects) {
-	if j := ch.nextRequest; j != nil {
-		ch.nextRequest = nil
-		e.call(func() { w.submitConnect(ch.key, j) })
-	}
 }
 
 // rejectQueued drops the queued changes that satisfy the given predicate, and completes them with
@@ -129,10 +130,6 @@ func (w *writer) Abandon(client string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ch := w.chains[client]
-	if ch != nil && ch.nextRequest != nil {
-		ch.nextRequest = nil
-		return true
-	}
 	if ch == nil || ch.request == nil {
 		return false
 	}
@@ -174,9 +171,6 @@ func (w *writer) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 		w.failConnect(ch, store.ErrPrincipal, e)
 	case !o.accepted && j.abandoned:
 		ch.request, ch.role = nil, roleOutsider
-	case !o.accepted && j.superseded && ch.hasEnded():
-		ch.request, ch.role = nil, roleOutsider
-		w.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
 	case !o.accepted: // advance retries the record, with the record that came first as its base
 		j.rejected = true
 	// the queue was reread and contains a later connect record
@@ -190,21 +184,6 @@ func (w *writer) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 		j.sessionPresent = o.sessionPresent
 		w.completeConnect(ch, e)
 	}
-}
-
-// noteRival is called when another node's connect record is accepted before this node's own.
-//
-// An announced connection (see Announce) is served immediately, so it may end before its connect
-// record is accepted. For example, a client clears its session on node A, disconnects, and connects
-// to node B. If A retried its rejected connect record, that would end the connection and the
-// session on B. A therefore gives up if B's record comes after A's first attempt. If B's record
-// comes first, B's connection may be the older one, so A retries if there is a session to clear.
-func (j *connectRequest) noteRival(o *outcome) { j.superseded = j.rejected || o.transient }
-
-// hasEnded reports whether an announced connection has ended before its connect record was
-// accepted.
-func (ch *chain) hasEnded() bool {
-	return ch.request.done == nil && slices.ContainsFunc(ch.queued, func(it queuedChange) bool { return it.endsConnection() })
 }
 
 // completeConnect makes this node the owner and notifies the caller of Connect.
@@ -260,10 +239,8 @@ func (w *writer) onAccepted(ch *chain, rec *readRecord, e *effects) {
 	case ch.role == roleWaiting && ch.head.owner == me && ch.head.prevOwner == 0:
 		w.completeConnect(ch, e)
 	case r.kind == kindConnect && !rec.mine:
-		if ch.role == roleConnecting {
-			ch.request.noteRival(&rec.outcome)
-		}
 		w.loseOwnership(ch, w.opts.Taken, e)
+		w.noteRival(ch, rec.transient, e)
 	case r.kind == kindState && ch.inFlight == nil:
 		w.reconcile(ch, e)
 	}
@@ -278,9 +255,7 @@ func (w *writer) loseOwnership(ch *chain, notify func(client string), e *effects
 		w.yieldConnect(ch, e)
 	case roleOwner:
 		w.stats.Taken.Add(1)
-		w.discardForHandoff(ch, e)
-		ch.role = roleHandingOff
-		e.call(func() { notify(ch.key) })
+		w.beginHandoff(ch, notify, e)
 	// the record that was in flight has been invalidated without being read back
 	case roleHandingOff:
 		w.discardForHandoff(ch, e)
@@ -340,24 +315,35 @@ func (w *writer) failConnect(ch *chain, err error, e *effects) {
 	case j.done != nil:
 		e.call(func() { j.done(nil, fmt.Errorf("client %.200q: %w", ch.key, err)) })
 	case !j.abandoned:
-		ch.role, ch.refused = roleHandingOff, errors.Is(err, store.ErrPrincipal)
-		w.discardForHandoff(ch, e)
-		e.call(func() { w.opts.Taken(ch.key) })
+		ch.refused = errors.Is(err, store.ErrPrincipal)
+		w.beginHandoff(ch, w.opts.Taken, e)
+	}
+}
+
+// beginHandoff has the local connection closed, and waits for its last change.
+func (w *writer) beginHandoff(ch *chain, notify func(client string), e *effects) {
+	ch.role = roleHandingOff
+	w.discardForHandoff(ch, e)
+
+	// Gone does not wait, so after it the call could reach the client's next connection.
+	if last := ch.lastChange(); last == nil || !last.needsOwner {
+		e.call(func() { notify(ch.key) })
 	}
 }
 
 // discardForHandoff rejects the queued changes of a node that has lost the client ID. It keeps the
 // change that ends the connection, which carries the session's position for the new owner.
 func (w *writer) discardForHandoff(ch *chain, e *effects) {
-	for i := range ch.queued {
-		if it := &ch.queued[i]; it.endsConnection() {
+	queued := ch.queued
+	ch.queued = nil
+	for i := range queued {
+		if it := &queued[i]; it.endsConnection() && !ch.hasEnded() {
 			w.untrackPending(ch.q, it)
 			ch.final = it
 		} else {
 			w.completeChange(it, false, ch.key, e)
 		}
 	}
-	ch.queued = nil
 }
 
 // forceTakeovers appends a take record for each session whose previous owner has not handed it off

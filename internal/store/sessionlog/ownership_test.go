@@ -336,29 +336,69 @@ func TestAnnouncedReconnectsImmediately(t *testing.T) {
 	w.mustAgree("c")
 }
 
-// A client moves to another node and returns before the first node has handed off its session. It
-// gets the session back.
+// A client visits A, B and A before A has stored the end of the first connection.
 func TestReconnectDuringHandoff(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.nodes[0], w.nodes[1]
+	a.c.Announce("c", "p")
+	w.settle()
+	a.delaying = true
+	a.c.Gone("c")
+	w.pass(time.Millisecond)
+	b.connectAndLeave("c")
+	w.settle()
+	w.pass(time.Millisecond)
+	a.connectAndLeave("c")
+	a.release()
+	w.settle()
+
+	if len(a.taken) != 0 {
+		t.Errorf("Taken was called %d times for connections that had ended", len(a.taken))
+	}
+	mustOwnNothing(t, a, "c")
+	mustOwnNothing(t, b, "c")
 	w.mustConnect(a, "c")
-	there := b.connect("c", store.Change{Expiry: 1000})
+}
+
+// Gone is no deletion, even if this node has not read the session that another node has stored.
+func TestGoneWithoutOwnership(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.mustConnect(b, "c")
+	b.change(detach("c", 3)).settled(w).mustSucceed(t)
+	a.c.Gone("c")
 	w.settle()
-	back := a.connect("c", store.Change{Expiry: 1000})
+
+	if s, err := b.c.Load("c"); err != nil || s == nil {
+		t.Errorf("session = %+v, %v", s, err)
+	}
+	mustOwnNothing(t, a, "c")
+}
+
+// The end of an announced connection is not refused, because nothing would repeat it.
+func TestGoneBeyondMaxPending(t *testing.T) {
+	w := newWorld(t, 1)
+	a := w.nodes[0]
+	a.c.opts.MaxPending = 1
+	a.connectAndLeave("c")
 	w.settle()
-	if there.done || back.done {
-		t.Fatalf("a connect completed before the first handoff: %v, %v", there.done, back.done)
-	}
-	a.change(detach("c", 7))
-	b.c.opts.Taken = func(client string) { b.change(detach(client, 9)) }
+	mustOwnNothing(t, a, "c")
+}
+
+// A node of version 0.7 can be left with a client ID that no connection uses. The ID is free once
+// that node has been restarted, as for an upgrade.
+func TestRestartFreesUnusedClientID(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	a.c.Announce("c", "p")
 	w.settle()
-	if !there.done || there.err != nil {
-		t.Errorf("connect on the second node: done %v, error %v", there.done, there.err)
-	}
-	if !back.done || back.err != nil || back.old == nil || back.old.Cursor[0].Offset != 9 {
-		t.Errorf("reconnect on the first node: done %v, error %v, session %+v", back.done, back.err, back.old)
-	}
-	w.mustAgree("c")
+	a.c.Leave()
+	a.stop(t)
+	a = w.start(a.fs)
+	w.settle()
+
+	mustOwnNothing(t, b, "c")
+	w.mustConnect(a, "c")
 }
 
 // settled settles the world and returns o.

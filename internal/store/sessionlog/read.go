@@ -229,7 +229,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	if !rec.accepted {
 		qu.stats.Rejected.Add(1)
 	}
-	qu.noteNodeLocked(rec)
+	qu.noteNodeLocked(rec, x.rec.Time)
 	if rec.kind == kindHeartbeat {
 		qu.noteHeartbeatLocked(rec, x.now)
 	}
@@ -285,9 +285,9 @@ func (qu *queue) commit(x *txn) error {
 	return qu.view.applyTxn(x.Txn, more)
 }
 
-// noteNodeLocked sets rec.mine, and handles this node's own heartbeats and its fence. readMu must
-// be held.
-func (qu *queue) noteNodeLocked(rec *readRecord) {
+// noteNodeLocked sets rec.mine, and handles this node's own heartbeats and its fence. stored is the
+// record's store time. readMu must be held.
+func (qu *queue) noteNodeLocked(rec *readRecord, stored int64) {
 	me := qu.writer.nodeID(qu.number)
 	rec.mine = rec.node == me
 	switch {
@@ -299,7 +299,7 @@ func (qu *queue) noteNodeLocked(rec *readRecord) {
 		}
 		qu.heartbeats.onReadBack(rec.accepted, rec.seq, now)
 		if rec.accepted {
-			qu.writer.noteHeartbeatAccepted(qu.number, rec.seq)
+			qu.writer.noteHeartbeatAccepted(qu.number, rec.seq, roundTrip{qu.heartbeats.lastAccepted, now, stored})
 		}
 	case rec.kind == kindFence && rec.accepted && rec.key == nodeKey(me):
 		rec.fencesSelf = true

@@ -127,7 +127,7 @@ func (w *writer) onFenced(q int, left bool, e *effects) {
 }
 
 // cancelInFlight stops waiting for the chain's in-flight record. Its changes are queued again,
-// unless a newer connection is already acquiring the client ID, in which case they are rejected.
+// unless a newer connection has asked for the client ID, in which case they are rejected.
 func (w *writer) cancelInFlight(ch *chain, e *effects) {
 	f := ch.inFlight
 	if f == nil {
@@ -144,7 +144,7 @@ func (w *writer) cancelInFlight(ch *chain, e *effects) {
 		ch.willSteps = append(f.items, ch.willSteps...)
 		return
 	}
-	if ch.role == roleConnecting || ch.role == roleWaiting {
+	if f.stale {
 		for i := range f.items {
 			w.completeChange(&f.items[i], false, ch.key, e)
 		}
@@ -251,7 +251,7 @@ func (w *writer) onChangesRejectedLocked(ch *chain, f *inFlightRecord, e *effect
 		it := &f.items[i]
 		// The end of the connection carries the position that the new owner is waiting for, so it
 		// is sent again as the final record.
-		if ch.role == roleHandingOff && it.endsConnection() {
+		if ch.role == roleHandingOff && it.endsConnection() && !f.stale && ch.final == nil {
 			ch.final = it
 			w.untrackPending(ch.q, it)
 			continue

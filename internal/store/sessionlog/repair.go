@@ -260,7 +260,12 @@ func (w *writer) reloadChainLocked(ch *chain, e *effects) error {
 	// overwrite its newer ones. In the other roles, reconcile can tell from the head's owner.
 	missedRecords := h.last != none && h.versionTime() > known.versionTime()
 	if missedRecords && (ch.role == roleOutsider || ch.role == roleConnecting) {
+		session, err := view.HeadOf(w.view.db, ch.key)
+		if err != nil {
+			return err
+		}
 		w.loseOwnership(ch, w.opts.Taken, e)
+		w.noteRival(ch, session == nil, e)
 	}
 	w.findLostLocked(ch)
 	return nil

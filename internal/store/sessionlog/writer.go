@@ -38,6 +38,8 @@ type localQueue struct {
 	processID    uint64 // the process ID that nodeID belongs to (process.go)
 	heartbeatSeq uint64 // sequence number of the last accepted heartbeat of this node
 
+	lastHeartbeat roundTrip // zero until one has been accepted
+
 	ready          bool      // the queue has been read to its end, and chains react to new records
 	readyAt        time.Time // when the ready field last became true
 	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
@@ -95,10 +97,10 @@ func (w *writer) newHeartbeat(q int) (record, []store.Position) {
 	return record{kind: kindHeartbeat, node: l.nodeID, seq: w.seq, base: none, key: nodeKey(l.processID)}, l.checkpoint.current
 }
 
-func (w *writer) noteHeartbeatAccepted(q int, seq uint64) {
+func (w *writer) noteHeartbeatAccepted(q int, seq uint64, trip roundTrip) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.local[q].heartbeatSeq = seq
+	w.local[q].heartbeatSeq, w.local[q].lastHeartbeat = seq, trip
 }
 
 // noteOwnFence is called when this node reads its own fence. A new ID distinguishes its later

@@ -371,11 +371,6 @@ func (l *sessionLog) explainTimeout(client string, err error) error {
 	return fmt.Errorf("%w: %w: %w, and is %v behind", err, store.ErrNoTurn, store.ErrBehind, lag.Round(time.Second))
 }
 
-// Gone implements store.Sessions.
-func (l *sessionLog) Gone(client string) {
-	l.Change(&store.Change{Kind: store.Remove, Client: client}, nil, 0)
-}
-
 // Clustered implements store.Shares.
 func (l *sessionLog) Clustered() bool { return true }
 
