@@ -333,6 +333,19 @@ func (w *writer) advance(ch *chain, e *effects) {
 		return
 	}
 
+	// This node can own the ID without a connection, through the record of a request that has been
+	// abandoned, replaced or refused.
+	me := w.local[ch.q].nodeID
+	if ch.role == roleOutsider && ch.head.owner == me {
+		ch.role = roleReleasing
+	}
+
+	// If another node has taken such an ID over, it need not wait for a handoff.
+	if ch.role == roleOutsider && ch.head.prevOwner == me && !ch.head.hasUndecidedWill() {
+		w.sendEmptyFinal(ch, e)
+		return
+	}
+
 	switch ch.role {
 	case roleConnecting:
 		w.advanceConnectLocked(ch, e)
@@ -344,7 +357,7 @@ func (w *writer) advance(ch *chain, e *effects) {
 	case roleHandingOff:
 		w.sendFinal(ch, e)
 	case roleOutsider, roleOwner:
-		w.rejectQueued(ch, func(it *queuedChange) bool { return it.isObsolete(w.local[ch.q].nodeID, &ch.head) }, e)
+		w.rejectQueued(ch, func(it *queuedChange) bool { return it.isObsolete(me, &ch.head) }, e)
 		if len(ch.queued) > 0 {
 			w.sendChanges(ch, e)
 		} else if ch.role == roleOutsider { // an owner's chain stays to notice a takeover
@@ -361,7 +374,6 @@ func (w *writer) advanceConnectLocked(ch *chain, e *effects) {
 	// only if the request has canceled a will, which this node restores as it releases the ID.
 	case ch.request.abandoned && ch.restore == nil:
 		ch.request, ch.role = nil, roleOutsider
-		w.reconcile(ch, e)
 		w.advance(ch, e)
 	case ch.request.overtaken && (ch.request.done != nil || ch.hasEnded()):
 		w.failConnect(ch, store.ErrOvertaken, e)
@@ -394,16 +406,16 @@ func (w *writer) sendFinal(ch *chain, e *effects) {
 	w.finishHandoff(ch, e) // no node is waiting for a handoff
 }
 
+// sendEmptyFinal tells the new owner that this node has neither a position nor a will to hand off.
+func (w *writer) sendEmptyFinal(ch *chain, e *effects) {
+	w.send(ch, kindFinal, view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: ch.key}), nil, e)
+}
+
 // finishHandoff completes the connection's last change once the final record has been accepted or
 // is no longer needed.
 func (w *writer) finishHandoff(ch *chain, e *effects) {
 	ch.endHandoff(e)
 	ch.role = roleOutsider
-	// this node owns the ID through an abandoned connect record, or an accepted duplicate of a
-	// refused one
-	if ch.head.owner == w.local[ch.q].nodeID {
-		ch.role = roleReleasing
-	}
 	w.advance(ch, e)
 }
 

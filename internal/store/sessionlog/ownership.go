@@ -375,8 +375,5 @@ func (w *writer) releaseStray(key string, h *head, e *effects) {
 	if ch == nil {
 		ch = w.newChainLocked(key, w.queueOf(key), h)
 	}
-	if ch.role == roleOutsider {
-		ch.role = roleReleasing
-	}
 	w.advance(ch, e)
 }

@@ -68,7 +68,8 @@ func (w *writer) noteWills(ch *chain, f *inFlightRecord, o *outcome) {
 	if o.canceled != nil {
 		ch.restore = &store.Change{Kind: store.Connect, Client: ch.key, Principal: j.principal, Expiry: j.expiry, Will: o.canceled}
 	}
-	if len(o.lost) > 0 && !j.abandoned && w.isInGraceLocked(ch.q, &o.lostBy, ch.head.time) {
+	// Another principal must not be able to suppress the will.
+	if len(o.lost) > 0 && !j.abandoned && o.before.principal == j.principal && w.isInGraceLocked(ch.q, &o.lostBy, ch.head.time) {
 		ch.withdraw = append(ch.withdraw, o.lost...)
 	}
 }
@@ -85,7 +86,7 @@ func (w *writer) sendWithdrawal(ch *chain, e *effects) bool {
 		case ch.head.wills[i].undecided && ch.head.prevOwner == w.local[ch.q].nodeID:
 			// The client has connected to another node, which is waiting for this one to decide
 			// whether the will is due.
-			w.send(ch, kindFinal, view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: ch.key}), nil, e)
+			w.sendEmptyFinal(ch, e)
 			ch.inFlight.withdraws = true
 			return true
 		}
