@@ -59,7 +59,7 @@ func TestDrainMovesTheSurplus(t *testing.T) {
 		// No announcement has counted these devices yet, and the webhook is not one of them.
 		clean := a.connectDevices("clean-", 10)
 		persistent := a.connectDevices("persistent-", 10, forAnHour)
-		b.expectOutput("nodes drain mqtt-0 --over 1m", "has 20 devices", "all but 10 devices", "<nil>")
+		b.expectOutput("nodes drain mqtt-0 --over 1m", "has 20 devices", "all but 10 devices", "note: an AWS", "!StatefulSet", "<nil>")
 		a.expectService(9*time.Second, false, 20)
 		a.expectService(28*time.Second, false, 15)
 		for i, n := range nodes {
@@ -158,7 +158,7 @@ func TestDrainLeavesAReadyNode(t *testing.T) {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			nodes := startToDrain(t, 2)
 			a, b := nodes[0], nodes[1]
-			a.expectOutput("nodes drain mqtt-0 --keep 0", "<nil>")
+			a.expectOutput("nodes drain mqtt-0 --keep 0", "note: .*StatefulSet", "<nil>")
 			b.expectOutput("nodes drain mqtt-1 --keep 0", "no other node is ready")
 			a.expectService(time.Minute, false, 0)
 			b.expectOutput("nodes", "stays unready until")

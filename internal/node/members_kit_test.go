@@ -20,6 +20,8 @@ type unevenCluster struct {
 	*testkit.FakeCluster
 	t       *testing.T
 	started int
+	// memory, if not nil, reports the bytes in use to the nodes that start from now on.
+	memory func(bool) int64
 }
 
 type unevenNode struct {
@@ -46,9 +48,18 @@ func (c *unevenCluster) start(ahead time.Duration, settings ...string) *unevenNo
 		"NAMESRV_ADDR=" + c.NameServer.Addr(), "delayedPublish=true",
 		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", port), consoleUsersSetting(c.t),
 	}
-	control := node.Control{Host: node.Host{Dial: n.host.Dial, Wall: n.wall}}
+	control := node.Control{Host: node.Host{Dial: n.host.Dial, Wall: n.wall}, Memory: c.memory}
 	n.harness = nodetest.Start(c.t, nodetest.Config(c.t, "", append(own, settings...)...), nodetest.Options{Control: control})
 	return n
+}
+
+// cut drops all traffic between the node and RocketMQ until heal is called.
+func (n *unevenNode) cut() (heal func()) {
+	system, broker := n.host.Cut(n.cluster.System.Addr()), n.host.Cut(n.cluster.Brokers[0].Server.Addr())
+	return func() {
+		system()
+		broker()
+	}
 }
 
 // crash cuts the node off from RocketMQ until the test ends, and returns once the survivor has
@@ -57,8 +68,7 @@ func (n *unevenNode) crash(survivor *unevenNode) {
 	log := node.RocketMQOf(survivor.Node()).SessionLog()
 	time.Sleep(2 * time.Second) // for a heartbeat
 	others := len(log.Nodes())
-	n.t.Cleanup(n.host.Cut(n.cluster.System.Addr()))
-	n.t.Cleanup(n.host.Cut(n.cluster.Brokers[0].Server.Addr()))
+	n.t.Cleanup(n.cut())
 	testutil.Eventually(n.t, "the node is declared dead", func() bool { return len(log.Nodes()) < others })
 }
 

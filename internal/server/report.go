@@ -61,7 +61,7 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 		e = &mqtt.Error{Reason: "the broker is short of memory", LogFields: []any{"key", "memoryLimit"}}
 		largest = l.s.opts.Memory.LargestUser()
 	case l.s.fdLimited:
-		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", health.OpenFileLimitLow.Hint}
+		e.LogFields = []any{"limit", l.s.opts.MaxConn, "key", l.s.allConns.Key, "hint", health.OpenFileLimitLow.Hint}
 	}
 	e.Unanswered = l.s.opts.CloseInsteadOfRefusing
 	l.logRefusal(peer, limit.Explain(e, largest, nil, ""))

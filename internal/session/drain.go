@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -9,12 +10,12 @@ import (
 )
 
 const (
-	// drainWriteTimeout is how long a shutdown keeps clients connected while their sessions are
-	// being stored. Waiting longer would not help, because another node stops waiting for a
-	// session's handoff by then.
+	// drainWriteTimeout is how long a shutdown or a drain keeps clients connected while their
+	// sessions are being stored. Waiting longer would not help, because another node stops waiting
+	// for a session's handoff by then.
 	drainWriteTimeout = time.Second
-	// drainStep is the interval between two batches of disconnects.
-	drainStep = 100 * time.Millisecond
+	// DrainStep is the interval between two batches of disconnects.
+	DrainStep = 100 * time.Millisecond
 
 	nodeDraining = "this node is being drained; connect to another one"
 )
@@ -24,63 +25,45 @@ const (
 // clients have been notified.
 func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 	clients := m.beginShutdown()
-	over = min(over, time.Duration(len(clients))*drainStep) // a few clients do not delay a shutdown
-	left := spread(ctx, clients, over, func(batch []*Client) { m.disconnectBatch(ctx, batch, shuttingDown) })
-	m.disconnectBatch(ctx, left, shuttingDown)
-}
+	over = min(over, time.Duration(len(clients))*DrainStep) // a few clients do not delay a shutdown
+	plan := newBatches(clients, over)
 
-// DisconnectSurplus disconnects all but keep of the current devices as a shutdown would, spread
-// over the given duration. New clients are still accepted. If ctx is done, the remaining ones stay.
-func (m *Manager) DisconnectSurplus(ctx context.Context, keep int, over time.Duration) {
-	devices := m.listDevices()
-	spread(ctx, devices[:max(len(devices)-keep, 0)], over, func(batch []*Client) {
-		// Other devices may have left by themselves in the meantime.
-		batch = batch[:min(len(batch), max(m.Connected()-keep, 0))]
-		m.disconnectBatch(context.WithoutCancel(ctx), batch, nodeDraining)
-	})
-}
-
-// CountDevices returns the number of connected clients that are not consumers.
-func (m *Manager) CountDevices() int { return len(m.listDevices()) }
-
-// listDevices returns the persistent sessions first, because they miss nothing while they move.
-func (m *Manager) listDevices() []*Client {
-	var persistent, clean []*Client
-	for _, c := range m.allClients() {
-		c.mu.Lock()
-		switch {
-		case !c.isLive() || c.consumer() != nil:
-		case c.expiry != 0:
-			persistent = append(persistent, c)
-		default:
-			clean = append(clean, c)
-		}
-		c.mu.Unlock()
-	}
-	return append(persistent, clean...)
-}
-
-// spread passes the clients to disconnect at an even rate, beginning at once. It returns the ones
-// that are left when ctx is done.
-func spread(ctx context.Context, clients []*Client, over time.Duration, disconnect func(batch []*Client)) []*Client {
-	tick := time.NewTicker(drainStep)
+	tick := time.NewTicker(DrainStep)
 	defer tick.Stop()
-
-	total, steps := int64(len(clients)), max(int64(over/drainStep), 1)
-	var done int64
-	for step := int64(1); ctx.Err() == nil; step++ {
-		due := (total*step + steps - 1) / steps
-		disconnect(clients[done:due])
-		done = due
-		if done == total {
-			break
+	for ctx.Err() == nil {
+		m.disconnectBatch(ctx, plan.next(), shuttingDown)
+		if len(plan.left) == 0 {
+			return
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 		}
 	}
-	return clients[done:]
+	m.disconnectBatch(ctx, plan.left, shuttingDown)
+}
+
+// batches divides clients evenly among the steps of a period, beginning with the first step. It
+// counts steps instead of reading the clock, so a delay does not make the next batch larger.
+type batches struct {
+	left               []*Client
+	total, step, steps int64
+}
+
+func newBatches(clients []*Client, over time.Duration) batches {
+	return batches{left: clients, total: int64(len(clients)), steps: max(int64(over/DrainStep), 1)}
+}
+
+// next removes and returns the clients of the next step, which may be none.
+func (b *batches) next() []*Client {
+	b.step = min(b.step+1, b.steps)
+	due := (b.total*b.step + b.steps - 1) / b.steps
+	size := due - (b.total - int64(len(b.left)))
+
+	batch := slices.Clone(b.left[:size])
+	clear(b.left[:size]) // a drained node must not keep its former clients in memory
+	b.left = b.left[size:]
+	return batch
 }
 
 // setImpaired is the store.Events.Impaired callback. The clients are treated as in a shutdown, so

@@ -144,7 +144,7 @@ func TestTemporaryDisconnectsBecomeCloses(t *testing.T) {
 		isKept    bool
 	}{
 		"shutdown": {end: shutDown, code: mqtt.ServerShuttingDown},
-		"drain":    {end: func(cl *client, _ *hooks) { cl.b.m.DisconnectSurplus(cl.t.Context(), 0, 0) }, code: mqtt.ServerShuttingDown},
+		"drain":    {end: func(cl *client, _ *hooks) { cl.b.m.ChooseSurplus(0, 0).DisconnectBatch() }, code: mqtt.ServerShuttingDown},
 		"impaired": {end: func(cl *client, _ *hooks) { cl.b.m.setImpaired(store.WrongClock) }, code: mqtt.ServerShuttingDown},
 		"fenced":   {end: func(cl *client, _ *hooks) { cl.b.m.orphaned("device") }, code: mqtt.SessionTakenOver},
 		"outage": {code: mqtt.UnspecifiedError, end: func(cl *client, h *hooks) {

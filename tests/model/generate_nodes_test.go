@@ -74,6 +74,12 @@ func (g *generator) addDrains(seed uint64) {
 			g.add("drain", g.oneNodeOf(3))
 		}
 	}
+
+	// No client of a script reaches this limit, even with isolateUsers.
+	if i := slices.IndexFunc(g.script, func(s step) bool { return s.verb() == "drain" }); i >= 0 && g.chance(40) {
+		g.script[i] = append(g.script[i], "full")
+		g.addSettings("maxConn=500")
+	}
 }
 
 func (g *generator) oneNodeOf(nodes int) string { return fmt.Sprint("node=", g.IntN(nodes)) }

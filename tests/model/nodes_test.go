@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 // membership is what the nodes of a cluster did, and what they said about each other.
@@ -17,6 +20,7 @@ type membership struct {
 
 	brokerFaults  spans // a RocketMQ broker was slow, full, or unreachable for one node
 	channelFaults spans // the nodes' topic was slow or forbidden, or may still have seemed so
+	floods        spans // a node had more sockets than maxConn
 }
 
 // An incarnation is a node of a cluster from one startup to the next shutdown or crash.
@@ -132,7 +136,7 @@ func (p *process) currentID() nodeID {
 }
 
 // drain moves all clients off the node. It returns while their wills are still within willGrace.
-func (p *process) drain() {
+func (p *process) drain(s step) {
 	const balancerTime = 10 * time.Second
 	w, began := p.w, p.w.now()
 	if len(p.nodes) == 1 {
@@ -156,6 +160,9 @@ func (p *process) drain() {
 		c.conn.drained = true
 	}
 	w.sleep(time.Second)
+	if s.has("full") && w.settings.number("maxConn") > 0 && isCalm() {
+		p.endDrainByRefusal(isCalm)
+	}
 	p.manage("DELETE", "/nodes/drain?node="+string(p.currentID()), "")
 	w.sleep(time.Second) // for the last sessions to be stored
 
@@ -172,6 +179,31 @@ func (p *process) drain() {
 		if isCalm() {
 			w.abort("client not drained", "%s is still connected", c.name)
 		}
+	}
+}
+
+// endDrainByRefusal takes the other nodes past maxConn for a moment. It uses sockets without a
+// CONNECT, which leave no session behind.
+func (p *process) endDrainByRefusal(isCalm func() bool) {
+	w := p.w
+	p.floods = append(p.floods, at(w.now()))
+	var sockets []*memnet.Socket
+	for _, other := range where(p.nodes, func(n *process) bool { return n != p }) {
+		for range w.settings.number("maxConn") + 1 {
+			sockets = append(sockets, w.host.Connect(other.port))
+		}
+	}
+	w.sleep(time.Millisecond)
+	for _, socket := range where(sockets, func(s *memnet.Socket) bool { return s != nil }) {
+		_ = socket.Close()
+	}
+
+	w.sleep(2 * time.Second)
+	var page struct{ Events []struct{ Reason string } }
+	w.must("list the events", p.get("/events?what=drain+ended+early&limit=1", &page))
+	isExplained := len(page.Events) > 0 && strings.Contains(page.Events[0].Reason, "maxConn")
+	if state := p.listNodes()[0].State; isCalm() && (state != "running" || !isExplained) {
+		w.abort("drain not ended", "the node is %s after a refusal, with the events %v", state, page.Events)
 	}
 }
 

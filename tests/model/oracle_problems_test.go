@@ -18,7 +18,7 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	now := last(local.grace())
 	switch p.Name {
 	case "ConnectsRefused":
-		return o.mayHaveRefusedConnect(last(refusalHold))
+		return o.mayHaveRefusedConnect(last(refusalHold)) || local.floods.overlaps(last(refusalHold))
 	case "PublishesRefused":
 		return slices.ContainsFunc(o.devices, func(dev *device) bool {
 			return dev.skips.overlaps(last(refusalHold))

@@ -61,6 +61,7 @@ import (
 //	truncate-retained [broker=N] [back=N] lose the last messages of each queue of the retained log
 //	truncate-retained crash [wipe]        also crash one of several nodes at that moment
 //	drain                                 move all clients off a node, which then returns
+//	drain full                            the other nodes then reach maxConn, which ends the drain
 //	stop-node [crash]                     continue without the last node
 //	return-node [skips]                   start it again, and read its retained messages; with
 //	                                      skips, it must not have read the history of age
@@ -90,7 +91,7 @@ func (w *world) dispatch(s step) {
 	case "restart", "crash":
 		b.node(s).restart(s)
 	case "drain":
-		b.node(s).drain()
+		b.node(s).drain(s)
 	case "doom":
 		b.node(s).doom(s)
 	case "restore":

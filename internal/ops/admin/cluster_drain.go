@@ -92,6 +92,24 @@ func (n *Node) standing() standing {
 	}
 }
 
+// announcedStandings returns the standings of the other nodes by their IDs, without asking them.
+func (c *Cluster) announcedStandings() map[string]standing {
+	all := map[string]standing{}
+	for _, n := range c.announcedNodes(time.Now()) {
+		all[n.ID] = n.standing()
+	}
+	return all
+}
+
+// standingOf returns a node's answer to opStanding, or else its announcement. A node that does not
+// answer at all may have just died, but one that is too old for the request is known to be alive.
+func standingOf(a answer[standing], announced map[string]standing) (_ standing, answered bool) {
+	if a.err == nil {
+		return a.value, true
+	}
+	return announced[a.node.ID], explainTooOld(a.err) != nil
+}
+
 var opStanding = remote[struct{}, standing]{
 	name: "drain.standing", right: operator.View,
 	run: func(a *Admin, _ context.Context, _ struct{}) (standing, error) {
@@ -175,34 +193,29 @@ func (c *Cluster) planDrain(ctx context.Context, selector string, keep *int, ove
 // findMean returns how many devices each node has once they are even, or why target cannot be
 // drained. It asks the nodes, because their announcements miss the devices that have just moved.
 func (c *Cluster) findMean(ctx context.Context, all []member, target member) (int, error) {
-	announced := map[string]standing{}
-	for _, n := range c.announcedNodes(time.Now()) {
-		announced[n.ID] = n.standing()
-	}
-
+	announced := c.announcedStandings()
 	devices, nodes, hasOther := 0, 1, false
+	detail := "the devices of " + target.Label() + " would have nowhere to go"
 	for _, a := range opStanding.ask(ctx, c, all, struct{}{}) {
-		s, tooOld := a.value, explainTooOld(a.err)
-		if a.err != nil {
-			s = announced[a.node.ID]
-		}
-
+		s, answered := standingOf(a, announced)
 		switch isTarget := a.node.id == target.id; {
 		case isTarget && a.err != nil:
-			return 0, cmp.Or(tooOld, a.err)
+			return 0, cmp.Or(explainTooOld(a.err), a.err)
 		case isTarget, s.isLeaving():
 			devices += s.Devices
 		case s.Working:
 			devices += s.Devices
 			nodes++
-			// A node that does not answer at all may have just died.
-			hasOther = hasOther || (s.isReady() && (a.err == nil || tooOld != nil))
+			hasOther = hasOther || (s.isReady() && answered)
+		}
+		if !answered {
+			detail = a.node.Label() + " did not answer, so the devices of " + target.Label() + " may have nowhere to go"
 		}
 	}
 
 	if !hasOther {
 		return 0, &Error{
-			Kind: Conflict, Title: noOtherNode, Detail: "the devices of " + target.Label() + " would have nowhere to go",
+			Kind: Conflict, Title: noOtherNode, Detail: detail,
 			Hint: "start another node, or let another drain end; rocketmqtt nodes shows their states",
 		}
 	}

@@ -106,6 +106,14 @@ func (c *Cluster) refreshRoster() (others []rosterEntry, current bool) {
 	return others, current
 }
 
+// lastDeaf returns when refreshRoster last found this node paused, behind in the session log, or
+// unable to hear the others.
+func (c *Cluster) lastDeaf() time.Time {
+	c.rosterMu.Lock()
+	defer c.rosterMu.Unlock()
+	return c.roster.deafAt
+}
+
 func (c *Cluster) recordChange(change nodeChange) {
 	if change.what == nodeTimedOut {
 		c.local.opts.Log.Warn("a running node timed out in a part of the session log",

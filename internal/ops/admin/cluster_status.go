@@ -172,6 +172,9 @@ func parseStatus(encoded []byte) (s status, ok bool) {
 	if s.Drain != nil && s.Drain.Phase != drainWaiting && s.Drain.Phase != drainDone {
 		s.Drain.Phase = drainMoving
 	}
+	if s.Drain != nil && s.Drain.WaitingFor != waitingForStore && s.Drain.WaitingFor != waitingForNodes {
+		s.Drain.WaitingFor = ""
+	}
 	if s.Load != nil {
 		for _, rate := range s.Load.Rates.perSecond() {
 			*rate = min(max(*rate, 0), maxRate)

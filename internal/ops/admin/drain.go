@@ -3,11 +3,12 @@ package admin
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 const (
@@ -16,6 +17,9 @@ const (
 	balancerTime = 10 * time.Second
 	// returnTime is how long it stays unready after the last one, which would otherwise come back.
 	returnTime = 5 * time.Second
+	// minShownWait keeps the short waits of a healthy drain out of Drain.WaitingFor, because each
+	// change is announced. One node that does not answer delays a batch by less than this.
+	minShownWait = peers.ReadTimeout
 )
 
 // DrainingText begins the response of /readyz on a node that is unready only because of a drain.
@@ -25,6 +29,8 @@ const DrainingText = "an operator is draining this node"
 type Drain struct {
 	Keep  int    `json:"keep" doc:"The number of devices that stay. With 0, the node stays unready until the drain is canceled."`
 	Phase string `json:"phase" enum:"waiting,moving,drained" doc:"waiting: the load balancer has time to notice. moving: devices are being disconnected. drained: that is done, and keep is 0."`
+
+	WaitingFor string `json:"waitingFor,omitempty" enum:"store,nodes" doc:"Present while the phase is moving, but no device can be disconnected. store: the sessions of the previous batch have not been stored yet. nodes: no other node has confirmed that it is ready."`
 }
 
 // The values of Drain.Phase.
@@ -32,6 +38,12 @@ const (
 	drainWaiting = "waiting"
 	drainMoving  = "moving"
 	drainDone    = "drained"
+)
+
+// The values of Drain.WaitingFor.
+const (
+	waitingForStore = "store"
+	waitingForNodes = "nodes"
 )
 
 // Text says what the node is doing. It returns "" for a nil Drain.
@@ -44,11 +56,15 @@ func (d *Drain) Text() string {
 	if d.Keep > 0 {
 		devices = "all but " + plural(d.Keep, "device")
 	}
-	switch d.Phase {
-	case drainWaiting:
+	switch {
+	case d.Phase == drainWaiting:
 		return "it is waiting for the load balancer, and will then disconnect " + devices
-	case drainDone:
+	case d.Phase == drainDone:
 		return "it has been drained, and stays unready until the drain is canceled or the node restarts"
+	case d.WaitingFor == waitingForStore:
+		return "it is waiting for RocketMQ to store the sessions of the devices that it has disconnected"
+	case d.WaitingFor == waitingForNodes:
+		return "it is waiting for another node to confirm through RocketMQ that it is ready"
 	}
 	return "it is disconnecting " + devices
 }
@@ -101,8 +117,9 @@ func (c *Cluster) startDrain(keep int, over time.Duration) *Drain {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	d.current, d.cancel = &Drain{Keep: keep, Phase: drainWaiting}, cancel
-	d.running.Go(func() { c.moveDevices(ctx, keep, over) })
-	d.running.Go(func() { c.guardDrain(ctx) })
+	guard := &drainGuard{cluster: c}
+	d.running.Go(func() { c.moveDevices(ctx, guard, keep, over) })
+	d.running.Go(func() { guard.run(ctx) })
 	return d.current
 }
 
@@ -115,25 +132,30 @@ func (c *Cluster) advanceDrain(ctx context.Context, next *Drain) bool {
 		d.mu.Unlock()
 		return false
 	}
+	isNews := next == nil || *next != *d.current
 	d.current = next
 	if next == nil {
 		d.cancel()
 	}
 	d.mu.Unlock()
 
-	c.announce()
+	if isNews {
+		c.announce()
+	}
 	return true
 }
 
 // endDrain ends any drain of this node, and reports whether there was one.
 func (c *Cluster) endDrain() bool { return c.advanceDrain(context.Background(), nil) }
 
-func (c *Cluster) moveDevices(ctx context.Context, keep int, over time.Duration) {
+func (c *Cluster) moveDevices(ctx context.Context, guard *drainGuard, keep int, over time.Duration) {
 	o := &c.local.opts
 	if !syncutil.Sleep(ctx, balancerTime) || !c.advanceDrain(ctx, &Drain{Keep: keep, Phase: drainMoving}) {
 		return
 	}
-	o.Sessions.DisconnectSurplus(ctx, keep, over)
+	surplus := o.Sessions.ChooseSurplus(keep, over)
+	guard.surplus.Store(surplus)
+	c.disconnectSurplus(ctx, guard, surplus, keep)
 
 	var next *Drain
 	if keep == 0 {
@@ -154,16 +176,29 @@ func (c *Cluster) moveDevices(ctx context.Context, keep int, over time.Duration)
 	o.History.RecordAction(e)
 }
 
-// guardDrain ends the drain once no other node is known to be ready. If the last two nodes are
-// drained at the same moment, that happens long before either disconnects a device.
-func (c *Cluster) guardDrain(ctx context.Context) {
-	o := &c.local.opts
-	for syncutil.Sleep(ctx, rosterInterval) {
-		hasOther := slices.ContainsFunc(c.announcedNodes(time.Now()), func(n Node) bool { return n.standing().isReady() })
-		if !hasOther && c.advanceDrain(ctx, nil) {
-			e := Event{What: "drain ended early", About: o.Node, Reason: noOtherNode, Hint: "drain it again when another node is ready"}
-			o.Log.Warn("ended the drain because no other node is ready", "hint", e.Hint)
-			o.History.RecordAction(e)
+// disconnectSurplus returns when the last batch has been stored, or the drain has ended. A device
+// cannot resume its session anywhere while RocketMQ is down, so a batch waits for the previous one.
+// An outage then costs the wills of one batch, instead of those of all devices that were due in it.
+func (c *Cluster) disconnectSurplus(ctx context.Context, guard *drainGuard, surplus *session.Surplus, keep int) {
+	movedAt := time.Now()
+	for ctx.Err() == nil {
+		began, state := time.Now(), Drain{Keep: keep, Phase: drainMoving}
+		switch {
+		case !surplus.IsStored():
+			state.WaitingFor = waitingForStore
+		case surplus.IsEmpty():
+			c.advanceDrain(ctx, &state)
+			return
+		case !guard.allowsBatch():
+			state.WaitingFor = waitingForNodes
+		default:
+			movedAt = began
+			surplus.DisconnectBatch()
 		}
+
+		if state.WaitingFor == "" || time.Since(movedAt) > minShownWait {
+			c.advanceDrain(ctx, &state)
+		}
+		syncutil.Sleep(ctx, session.DrainStep-time.Since(began))
 	}
 }

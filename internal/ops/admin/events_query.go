@@ -33,6 +33,8 @@ type EventQuery struct {
 	User string `json:"user,omitempty"`
 	// OnlyActions selects the operators' actions on Client or on User, and no other events.
 	OnlyActions bool `json:"onlyActions,omitempty"`
+	// OnlyLimits selects the CONNECTs that were refused for a connection limit.
+	OnlyLimits bool `json:"onlyLimits,omitempty"`
 }
 
 // list returns a page of this node's disconnects, refusals and operator actions, newest first.
@@ -122,6 +124,11 @@ func (q *EventQuery) formatAll(all []Event) {
 }
 
 func (q *EventQuery) matches(e *Event) bool {
+	if q.OnlyLimits {
+		if _, scope := e.reachedLimit(); scope == noLimit {
+			return false
+		}
+	}
 	hasAddress := q.Address == "" || strings.HasPrefix(e.address(), q.Address)
 	return hasAddress && strings.Contains(e.What, q.What) && q.matchesNames(e)
 }

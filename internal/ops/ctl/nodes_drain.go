@@ -24,6 +24,7 @@ type nodesDrain struct {
 func (*nodesDrain) Help() string {
 	return "The node fails /readyz, waits 10 seconds for the load balancer, disconnects its surplus, and becomes ready again. " +
 		"With --keep 0, it stays unready until --cancel or a restart. Wills wait for willGrace. " +
+		"The drain pauses while RocketMQ is unavailable, and ends if the other nodes are full. " +
 		"The command returns at once, and rocketmqtt nodes shows the progress."
 }
 
@@ -53,6 +54,7 @@ func (c *nodesDrain) Execute(ctx context.Context, e *Env) error {
 	case err != nil:
 		return err
 	case r.Drain != nil:
+		defer e.noteDrainRisks(r.Drain)
 		return e.report(result, "draining %s, which has %s: %s", r.Label(), devices, r.Drain.Text())
 	case r.Canceled:
 		return e.report(result, "ended the drain of %s, which has %s", r.Label(), devices)
@@ -60,4 +62,17 @@ func (c *nodesDrain) Execute(ctx context.Context, e *Env) error {
 		return e.report(result, "%s is not being drained", r.Label())
 	}
 	return e.report(result, "nothing to move: %s has only %s", r.Label(), devices)
+}
+
+// noteDrainRisks warns of the effects that a failing /readyz has outside the broker, which the node
+// cannot detect. The operator can still cancel the drain.
+func (e *Env) noteDrainRisks(d *admin.Drain) {
+	if e.JSON {
+		return
+	}
+	e.note("note: an AWS Network Load Balancer drops all of the node's devices at once, " +
+		"unless target_health_state.unhealthy.connection_termination.enabled is false")
+	if d.Keep == 0 {
+		e.note("note: in a Kubernetes StatefulSet, the unready pod blocks updates and the replacement of lost pods until --cancel")
+	}
 }

@@ -69,9 +69,9 @@ type usage struct {
 	failed failures
 }
 
-// network returns the address that a client is counted under. For IPv6 this is its /64 network,
+// Network returns the address that a client is counted under. For IPv6 this is its /64 network,
 // because a single host can use every address in it.
-func network(a netip.AddrPort) netip.Addr {
+func Network(a netip.AddrPort) netip.Addr {
 	addr := a.Addr().Unmap().WithZone("")
 	if addr.Is6() {
 		if net, err := addr.Prefix(64); err == nil {
@@ -156,7 +156,7 @@ func (g *Connections) Attempt(addr netip.AddrPort, claimed string, now time.Time
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	u := track(&g.addresses, network(addr), now)
+	u := track(&g.addresses, Network(addr), now)
 	if g.MaxFailures != 0 {
 		if fault := g.throttleLocked(&u.failed, g.loginKeyLocked(addr, claimed), now); fault != nil {
 			return fault
@@ -196,7 +196,7 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 	if fault := g.checkLocked(c, false, false); fault != nil {
 		return fault
 	}
-	track(&g.addresses, network(c.Addr), now).connections++
+	track(&g.addresses, Network(c.Addr), now).connections++
 	if c.User != "" {
 		track(&g.users, c.User, now).connections++
 	}
@@ -209,11 +209,11 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.checkLocked(c, old.Slot.taken && network(old.Addr) == network(c.Addr), old.Slot.taken)
+	return g.checkLocked(c, old.Slot.taken && Network(old.Addr) == Network(c.Addr), old.Slot.taken)
 }
 
 func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Error {
-	if limit := g.Address.Connections; !skipAddress && g.addresses[network(c.Addr)].reaches(limit) {
+	if limit := g.Address.Connections; !skipAddress && g.addresses[Network(c.Addr)].reaches(limit) {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "too many connections from this address",
 			LogFields: []any{"limit", limit, "key", "maxConnPerAddress"},
@@ -241,7 +241,7 @@ func (g *Connections) Release(c Client) {
 		return
 	}
 	c.Slot.taken = false
-	g.addresses[network(c.Addr)].connections--
+	g.addresses[Network(c.Addr)].connections--
 	if c.User != "" {
 		g.users[c.User].connections--
 	}

@@ -42,7 +42,7 @@ func (g *Connections) loginKeyLocked(addr netip.AddrPort, name string) loginKey 
 	if g.seed == (maphash.Seed{}) {
 		g.seed = maphash.MakeSeed()
 	}
-	return loginKey{network(addr), maphash.String(g.seed, name)}
+	return loginKey{Network(addr), maphash.String(g.seed, name)}
 }
 
 // pauseOfName returns the interval between the attempts of one throttled name. Beyond MaxFailures
@@ -84,7 +84,7 @@ func (g *Connections) Failed(addr netip.AddrPort, claimed string, now time.Time)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	address := &track(&g.addresses, network(addr), now).failed
+	address := &track(&g.addresses, Network(addr), now).failed
 	name := &track(&g.logins, g.loginKeyLocked(addr, claimed), now).failed
 	if address.count == 0 {
 		g.streaks++
@@ -104,7 +104,7 @@ func (g *Connections) Failed(addr netip.AddrPort, claimed string, now time.Time)
 }
 
 func (g *Connections) clearFailuresLocked(addr netip.AddrPort, claimed string) {
-	if u := g.addresses[network(addr)]; u != nil {
+	if u := g.addresses[Network(addr)]; u != nil {
 		u.failed = failures{}
 	}
 	if len(g.logins) > 0 {

@@ -34,7 +34,7 @@ func TestNetwork(t *testing.T) {
 		"[fe80::1%eth0]:1":        "fe80::",
 		"[2001:db8:1:2:ffff::]:1": "2001:db8:1:2::",
 	} {
-		if got := network(netip.MustParseAddrPort(addr)); got.String() != want {
+		if got := Network(netip.MustParseAddrPort(addr)); got.String() != want {
 			t.Errorf("%s is counted under %v, want %s", addr, got, want)
 		}
 	}
