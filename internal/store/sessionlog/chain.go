@@ -26,6 +26,8 @@ type chain struct {
 	// willSteps are sent before the queued changes, regardless of which node owns the client ID.
 	willSteps []queuedChange
 	request   *connectRequest // the connection that is waiting to own the client ID, or nil
+	// connection identifies the latest local connection. It is 0 after Gone.
+	connection uint64
 	// In roleHandingOff, final is the change to send to the new owner in the final record.
 	final    *queuedChange
 	deadline time.Time
@@ -67,8 +69,8 @@ type queuedChange struct {
 	// revision, unless 0, is that of the only head on which the change may be based. The base rule
 	// then makes every node reject the change if another record has come first.
 	revision uint64
-	// needsOwner means that the change only ends this node's ownership. If it were written without
-	// that, it would delete a session that another connection has left.
+	// needsOwner marks the change of Gone, which only ends this node's ownership. If it were
+	// written without that, it would delete a session that another connection has left.
 	needsOwner bool
 }
 
@@ -80,22 +82,13 @@ func (i *queuedChange) isObsolete(node uint64, h *head) bool {
 // endsConnection reports whether the change ends a connection, with or without its session.
 func (i *queuedChange) endsConnection() bool { return i.kind == store.Detach || i.kind == store.Remove }
 
-// lastChange returns the change that ends the chain's connection, or nil if it has not arrived. A
-// further such change is a deletion by an operator or an expiry.
-func (ch *chain) lastChange() *queuedChange {
-	var inFlight []queuedChange
-	if f := ch.inFlight; f != nil && !f.stale {
-		inFlight = f.items
-	}
-	for _, list := range [][]queuedChange{inFlight, ch.queued} {
-		if i := slices.IndexFunc(list, func(it queuedChange) bool { return it.endsConnection() }); i >= 0 {
-			return &list[i]
-		}
-	}
-	return ch.final
+// hasEnded reports whether the chain has received the change that ends its connection. A further
+// such change is a deletion by an operator or an expiry.
+func (ch *chain) hasEnded() bool {
+	ends := func(it queuedChange) bool { return it.endsConnection() }
+	f := ch.inFlight
+	return ch.final != nil || slices.ContainsFunc(ch.queued, ends) || (f != nil && !f.stale && slices.ContainsFunc(f.items, ends))
 }
-
-func (ch *chain) hasEnded() bool { return ch.lastChange() != nil }
 
 func (i *queuedChange) notifyCaller(err error) {
 	if i.done != nil {
@@ -273,6 +266,9 @@ func (w *writer) lockChain(client string) (*chain, error) {
 
 // acceptChange adds a change to the chain, or returns the reason why it is refused.
 func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
+	if it.needsOwner {
+		ch.connection = 0
+	}
 	switch ends := it.endsConnection(); {
 	case ch.role == roleHandingOff && ends && !ch.hasEnded():
 		ch.final = &it

@@ -99,7 +99,8 @@ func (w *writer) submitConnect(client string, j *connectRequest) {
 	if chain.inFlight != nil {
 		chain.inFlight.stale = true
 	}
-	chain.role, chain.request = roleConnecting, j
+	w.connections++
+	chain.role, chain.request, chain.connection = roleConnecting, j, w.connections
 	w.advance(chain, &e)
 	w.mu.Unlock()
 	e.run(w.env)
@@ -325,10 +326,16 @@ func (w *writer) beginHandoff(ch *chain, notify func(client string), e *effects)
 	ch.role = roleHandingOff
 	w.discardForHandoff(ch, e)
 
-	// Gone does not wait, so after it the call could reach the client's next connection.
-	if last := ch.lastChange(); last == nil || !last.needsOwner {
-		e.call(func() { notify(ch.key) })
-	}
+	// Gone does not wait, so by the time of the call, the ID may belong to the next connection.
+	lost := ch.connection
+	e.call(func() {
+		w.mu.Lock()
+		isCurrent := lost != 0 && ch.connection == lost
+		w.mu.Unlock()
+		if isCurrent {
+			notify(ch.key)
+		}
+	})
 }
 
 // discardForHandoff rejects the queued changes of a node that has lost the client ID. It keeps the

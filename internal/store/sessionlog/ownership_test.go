@@ -360,6 +360,26 @@ func TestReconnectDuringHandoff(t *testing.T) {
 	w.mustConnect(a, "c")
 }
 
+// A connection gets the client ID and loses it in one batch of records. If it has made way for the
+// next one in between, that one stays.
+func TestLossOfAnEarlierConnection(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	a.paused = true
+	a.c.Connect(&store.Change{Kind: store.Connect, Client: "c", Principal: "p", Clean: true}, func(*store.Session, error) {
+		a.c.Gone("c")
+		a.c.Announce("c", "p")
+	})
+	w.settle()
+	b.c.Announce("c", "p")
+	a.paused = false
+	w.settle()
+
+	if len(a.taken) != 0 || len(b.taken) != 1 {
+		t.Errorf("the newest connection's node lost %v, and the other one %v", a.taken, b.taken)
+	}
+}
+
 // Gone is no deletion, even if this node has not read the session that another node has stored.
 func TestGoneWithoutOwnership(t *testing.T) {
 	w := newWorld(t, 2)

@@ -26,6 +26,7 @@ type writer struct {
 	processID     uint64
 	seq           uint64 // sequence number of the last record that this node created
 	seqAfterFence uint64 // the first sequence number after this node last read its own fence
+	connections   uint64 // the last value of chain.connection
 	pendingBytes  int64  // total size of the changes that have not been read back
 	leaving       bool   // see Leave
 	closed        bool
