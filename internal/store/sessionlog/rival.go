@@ -14,7 +14,7 @@ import "time"
 // another record, and never whether a record is accepted.
 
 // noteRival is called when ch.head shows that another node has accepted a connection of the client.
-// transient means that this connection has no stored session.
+// transient means that the other connection has no stored session.
 func (w *writer) noteRival(ch *chain, transient bool, e *effects) {
 	j := ch.request
 	if ch.role != roleConnecting || j.askedAt.IsZero() || !w.whenStoredLocked(ch.q, ch.head.versionTime()).After(j.askedAt) {
