@@ -89,8 +89,10 @@ func (c *balancedCluster) block(marker string) string {
 	return c.local.Replace(markedBlock(c.t, "docs/rocketmq/cluster.md", marker) + "\n")
 }
 
-// uncomment puts a line in the place of its key's comment in the service.conf of a host.
+// uncomment puts a line, without its #, in the place of its key's comment in the service.conf of a
+// host.
 func (h *guideHost) uncomment(line string) {
+	line = strings.TrimPrefix(line, "#")
 	key, _, _ := strings.Cut(line, "=")
 	h.run(fmt.Sprintf("sed -i 's/^#%s=.*/%s/' mqtt-cluster/service.conf; grep -x %[2]s mqtt-cluster/service.conf", key, line))
 }
