@@ -248,7 +248,7 @@ func (c *balancedCluster) expectLongTimeouts() {
 	}
 }
 
-// The commands and the HAProxy configuration are those of the manual, with other names and ports.
+// The commands and the HAProxy configuration come from the manual, with other names and ports.
 func TestClusterBehindHAProxy(t *testing.T) {
 	c := initBalancedCluster(t)
 	first, second := c.nodes[0], c.nodes[1]

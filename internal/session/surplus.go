@@ -50,7 +50,7 @@ func (s *Surplus) DisconnectBatch() {
 }
 
 // IsStored reports whether the ends of all connections that a drain has closed have been stored.
-// That includes those of an earlier drain, so replacing a drain does not skip its wait.
+// That includes an earlier drain, so replacing a drain does not skip its wait.
 func (s *Surplus) IsStored() bool {
 	s.unstored = slices.DeleteFunc(s.unstored, func(c *Client) bool {
 		select {

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// A node that has been cut off from RocketMQ for a moment does not end a connection or a session
+// A node that has lost contact with RocketMQ for a moment does not end a connection or a session
 // that has begun on another node in the meantime.
 func TestLateNodeSparesNewerSessions(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)

@@ -178,7 +178,7 @@ func (c *Cluster) moveDevices(ctx context.Context, guard *drainGuard, keep int, 
 
 // disconnectSurplus returns when the last batch has been stored, or the drain has ended. A device
 // cannot resume its session anywhere while RocketMQ is down, so a batch waits for the previous one.
-// An outage then costs the wills of one batch, instead of those of all devices that were due in it.
+// An outage then publishes the wills of only one batch, however long it lasts.
 func (c *Cluster) disconnectSurplus(ctx context.Context, guard *drainGuard, surplus *session.Surplus, keep int) {
 	movedAt := time.Now()
 	for ctx.Err() == nil {

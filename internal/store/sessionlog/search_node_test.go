@@ -118,7 +118,7 @@ type searchNode struct {
 	stopped              chan struct{}
 
 	connecting chan connectResult // receives the result of the call to Connect that is waiting
-	changes    []*completion      // the calls to Change that are waiting
+	changes    []*store.ErrorFunc // the calls to Change that are waiting
 	// answers describes what the store has told the work in progress, and thus stands for the
 	// variables of the Manager's goroutines.
 	answers []byte
@@ -229,22 +229,17 @@ func (n *searchNode) noteAnswer(s *store.Session, err error) {
 	}
 }
 
-// completion adapts a function to store.Completion.
-type completion func(err error)
-
-func (f completion) Appended(_ uint64, _ store.Position, err error) { f(err) }
-
 func (n *searchNode) Change(c *store.Change, done store.Completion, token uint64) {
 	if done == nil {
 		n.c.Change(c, nil, 0)
 		return
 	}
-	waiting := new(completion(func(err error) { done.Appended(token, store.Position{Offset: -1}, err) }))
+	waiting := new(store.ErrorFunc(func(err error) { done.Appended(token, store.Position{Offset: -1}, err) }))
 	n.changes = append(n.changes, waiting)
-	n.c.Change(c, completion(func(err error) { n.inTurn(func() { n.complete(waiting, err) }) }), 0)
+	n.c.Change(c, store.ErrorFunc(func(err error) { n.inTurn(func() { n.complete(waiting, err) }) }), 0)
 }
 
-func (n *searchNode) complete(change *completion, err error) {
+func (n *searchNode) complete(change *store.ErrorFunc, err error) {
 	i := slices.Index(n.changes, change)
 	if i < 0 {
 		n.cluster.run.fail("a change is completed twice")
@@ -327,7 +322,7 @@ func (n *searchNode) Append(m *store.Message, done store.Completion, token uint6
 		n.wills--
 		n.inTurn(func() { done.Appended(token, store.Position{}, err) })
 	}
-	publish := func(claim Claim) completion {
+	publish := func(claim Claim) store.ErrorFunc {
 		return func(err error) {
 			got, mine, _, failed := n.c.WillStatus(client, id)
 			if err := errors.Join(err, failed); err != nil || !mine || got != claim {
@@ -335,7 +330,7 @@ func (n *searchNode) Append(m *store.Message, done store.Completion, token uint6
 				return
 			}
 			r.noteWillPublished(owner)
-			n.c.WillSent(client, id, completion(end))
+			n.c.WillSent(client, id, store.ErrorFunc(end))
 		}
 	}
 
@@ -346,7 +341,7 @@ func (n *searchNode) Append(m *store.Message, done store.Completion, token uint6
 		case err != nil || !ok:
 			end(err)
 		case before == claim && owner.willPublished: // the search at the claimed position finds it
-			n.c.WillSent(client, id, completion(end))
+			n.c.WillSent(client, id, store.ErrorFunc(end))
 		default:
 			n.c.ClaimWill(client, id, before, claim, publish(claim))
 		}

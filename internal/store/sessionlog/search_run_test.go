@@ -87,7 +87,6 @@ const stepTime = 600 * time.Millisecond
 type searchRun struct {
 	*searchCluster
 	client string
-	first  int // the offset of its first record
 
 	path  []searchStep
 	cost  searchCost
@@ -112,7 +111,7 @@ type searchNote struct {
 }
 
 func (sc *searchCluster) newRun() *searchRun {
-	sc.run = &searchRun{searchCluster: sc, client: sc.newClientID(), first: len(sc.log[searchQueue])}
+	sc.run = &searchRun{searchCluster: sc, client: sc.newClientID()}
 	sc.run.setGrace(true)
 	return sc.run
 }

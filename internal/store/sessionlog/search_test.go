@@ -132,7 +132,7 @@ func (s *search) takeBranch() searchBranch {
 	return b
 }
 
-// runsPerCluster balances the cost of starting the nodes against that of their growing views.
+// runsPerCluster is a compromise, because starting nodes is slow, and so are large views.
 const runsPerCluster = 200
 
 // exploreSome starts a cluster and follows some branches on it.

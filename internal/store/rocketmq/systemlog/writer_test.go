@@ -119,16 +119,18 @@ func TestBadRecordFailsAlone(t *testing.T) {
 	})
 }
 
+func refuseWritesAsBusy(r *remotingtest.Request) (handled bool) {
+	if isWrite(r) {
+		r.Reply(2, "busy", nil, nil)
+	}
+	return isWrite(r)
+}
+
 // A record fails with the broker's error once its deadline has passed.
 func TestRecordFailsAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
-		p.On(func(r *remotingtest.Request) bool {
-			if isWrite(r) {
-				r.Reply(2, "busy", nil, nil)
-			}
-			return isWrite(r)
-		})
+		p.On(refuseWritesAsBusy)
 		var now atomic.Int64
 		w := newLog(t, p, Options{
 			Unwritable: func(*cluster.Queue, error) { now.Store(5) }, Elapsed: func() time.Duration { return time.Duration(now.Load()) },
@@ -150,12 +152,7 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 func TestBackoffEndsAtTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
-		p.On(func(r *remotingtest.Request) bool {
-			if isWrite(r) {
-				r.Reply(2, "busy", nil, nil)
-			}
-			return isWrite(r)
-		})
+		p.On(refuseWritesAsBusy)
 		began := time.Now()
 		elapsed := func() time.Duration { return time.Since(began) }
 		w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) {}, Elapsed: elapsed}).Queues[0].Writer
