@@ -23,6 +23,7 @@ func (n *Node) watchMemory() (stop func()) {
 	if n.control.Memory == nil {
 		return func() {}
 	}
+	n.pressure.Transient = n.transientMemory
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	log := throttle.New(n.log, 10*time.Second, time.Now)
@@ -43,6 +44,12 @@ func (n *Node) watchMemory() (stop func()) {
 		})
 	}()
 	return func() { cancel(); <-done }
+}
+
+// transientMemory implements memory.Pressure.Transient.
+func (n *Node) transientMemory() int64 {
+	traffic, tree := n.server.Stats(), n.console.topics.Stats()
+	return traffic.Partial + traffic.Queued + n.sessions.CatchUpBytes() + memory.Shrinkable(tree.Bytes, tree.MaxBytes)
 }
 
 // memoryProblems reports memory pressure from the level at which clients notice it.

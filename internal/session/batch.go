@@ -153,7 +153,7 @@ func (in *receiver) admit(messages []store.Message, ids []uint16) (n int, token 
 		if q.received.Get(ids[n]) != nil {
 			break
 		}
-		q.received.Set(ids[n], inflight.Storing)
+		in.beginReceivingLocked(ids[n])
 		token = q.acks.Push(ids[n])
 		if in.expiry != 0 { // store the packet ID atomically with the message
 			messages[n].Client, messages[n].PacketID = in.id, ids[n]

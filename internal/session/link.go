@@ -84,7 +84,8 @@ type linkOwner interface {
 	hasBacklogLocked() bool
 	// cancelAllHeld refuses the subscriptions that wait for room on the disk.
 	cancelAllHeld()
-	// recountMemoryLocked is called when the subscriptions have changed.
+	// recountMemoryLocked is called when the subscriptions, the topic aliases or the room for
+	// unreleased QoS 2 messages have changed.
 	recountMemoryLocked()
 }
 

@@ -140,6 +140,7 @@ func (c *Client) Quiet() {
 	c.in.qos1.Shrink()
 	if q := c.in.qos2.p; q != nil && q.acks.Len()+q.received.Len() == 0 {
 		c.in.qos2.p = nil
+		c.recountMemoryLocked()
 	}
 	if c.out.cursors.Live() { // catch-up reads again if the index changes
 		c.subs.index = nil

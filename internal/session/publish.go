@@ -110,7 +110,8 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	if i >= in.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
-	aliases := &in.extra.edit().aliases
+	extra := in.extra.edit()
+	aliases := &extra.aliases
 	if len(p.Topic) == 0 {
 		if i >= len(*aliases) || (*aliases)[i] == "" {
 			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "the topic alias has not been assigned a topic"}
@@ -120,7 +121,12 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	for len(*aliases) <= i {
 		*aliases = append(*aliases, "")
 	}
+	growth := len(p.Topic) - len((*aliases)[i])
 	(*aliases)[i] = string(p.Topic)
+	if growth != 0 {
+		extra.aliasBytes += growth
+		in.owner.recountMemoryLocked()
+	}
 	return (*aliases)[i], nil
 }
 
@@ -207,7 +213,7 @@ func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 		return nil
 	}
 	if code == mqtt.Success {
-		in.qos2.edit().received.Set(p.PacketID, inflight.Storing)
+		in.beginReceivingLocked(p.PacketID)
 	}
 	acks := &in.qos2.edit().acks
 	acks.Complete(acks.Push(p.PacketID), code)

@@ -103,10 +103,13 @@ func (w *publishWriter) header(rec *store.Record, d *delivery, id uint16) mqtt.O
 	return o
 }
 
+// maxAliasedTopic limits the memory that a publisher can make the aliases of each subscriber take.
+const maxAliasedTopic = 1 << 10
+
 // alias replaces the topic with a topic alias if possible. Aliases go to the first topics that are
 // sent to the client, and are never reassigned during the connection.
 func (w *publishWriter) alias(o *mqtt.Outgoing) {
-	if w.maxAliases == 0 {
+	if w.maxAliases == 0 || len(o.Topic) > maxAliasedTopic {
 		return
 	}
 	aliased := *o

@@ -26,17 +26,25 @@ func (c *Client) connectionSize(w *store.Will) int64 {
 	return int64(size)
 }
 
+// sizeLocked estimates the bytes of the client's topic aliases and unreleased QoS 2 messages.
+func (in *receiver) sizeLocked() int64 {
+	const perAlias, perResumed = 16, 10
+	extra, qos2 := in.extra.get(), in.qos2.get()
+	aliases := extra.aliasBytes + extra.aliasBytes/8 + perAlias*len(extra.aliases) // the allocator rounds up
+	return int64(aliases + qos2.received.Size() + perResumed*len(qos2.resumed))
+}
+
 // chargeMemory sets the number of bytes that the client counts against its user.
 func (c *Client) chargeMemory(size int64) {
 	units := size / chargeUnit
-	c.policy.memory.Charge(c.principal, (units-int64(c.charged.Swap(uint32(units))))*chargeUnit)
+	c.policy.memory.Charge(c.principal, c.id, int64(c.charged.Swap(uint32(units)))*chargeUnit, units*chargeUnit)
 }
 
 // recountMemoryLocked implements linkOwner. Closed releases the memory, so nothing may be charged
 // once the connection has ended.
 func (c *Client) recountMemoryLocked() {
 	if c.isLive() {
-		c.chargeMemory(c.connectionSize(c.will) + c.subs.size() + c.subs.heldSize())
+		c.chargeMemory(c.connectionSize(c.will) + c.subs.size() + c.subs.heldSize() + c.in.sizeLocked())
 	}
 }
 

@@ -32,7 +32,8 @@ type receiver struct {
 // receiverExtra is the state that few publishers need, and that lasts for the whole connection.
 // link.mu guards it.
 type receiverExtra struct {
-	aliases []string // aliases[i] is the topic of alias i+1
+	aliases    []string // aliases[i] is the topic of alias i+1
+	aliasBytes int      // their total length
 	// With lenientMqtt, the QoS 2 messages that were refused, and in MQTT 3 the skipped messages.
 	refused inflight.IDSet
 }
@@ -53,6 +54,16 @@ func (in *receiver) resumeLocked(id uint16) {
 		q.resumed = map[uint16]bool{}
 	}
 	q.resumed[id] = true
+}
+
+// beginReceivingLocked adds an incoming QoS 2 message that is about to be stored.
+func (in *receiver) beginReceivingLocked(id uint16) {
+	received := &in.qos2.edit().received
+	size := received.Size()
+	received.Set(id, inflight.Storing)
+	if received.Size() != size {
+		in.owner.recountMemoryLocked()
+	}
 }
 
 // forget releases the packet ID of an incoming QoS 2 message.

@@ -67,6 +67,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 	for _, id := range old.Received {
 		c.in.resumeLocked(id)
 	}
+	c.recountMemoryLocked()
 	for _, s := range c.subs.all {
 		if s.share == "" {
 			s.Target = c

@@ -3,6 +3,8 @@
 //
 // This is the dynamic threshold with which network switches divide a shared buffer. One user gets
 // at most 80%, and n users together get 4n/(4n+1). See docs/design/isolation.md.
+//
+// The package also finds out whom to name when a resource is full (holder.go, majority.go).
 package fair
 
 import (

@@ -1,46 +1,71 @@
 package fair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 )
 
-// Holder is the user that holds most of a resource. It is zero if no user stands out.
+// Holder says who has filled a resource. It is zero if nobody stands out.
 type Holder struct {
-	User     string
-	Percent  int    // of what is in use
+	User     string // that holds most of it
+	Percent  int    // of what is in use; 0 if no user is named
 	Resource string // such as "the sessions"
+
+	// If the owner of the resource knows more than the user, Cause says what takes it up. Remedy
+	// then replaces the general advice, and begins with the step that is most likely to help.
+	Cause, Remedy string
 }
 
 // Largest returns the user that holds most of the resource with the given name. u may be nil.
-func (u *Usage) Largest(resource string) (h Holder) {
+func (u *Usage) Largest(resource string) Holder {
+	if all := u.Ranking(); len(all) > 0 {
+		all[0].Resource = resource
+		return all[0]
+	}
+	return Holder{}
+}
+
+// Ranking returns the few users that hold a notable part, the largest first. u may be nil.
+func (u *Usage) Ranking() (all []Holder) {
 	if u == nil {
-		return h
+		return nil
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	most := max(u.total/notable, 1) // a user with a single unit is not to blame
+	heldBy := func(n name) int64 { return min(u.heldLocked(n.hash), u.total) }
+	slices.SortStableFunc(u.largest, func(a, b name) int { return cmp.Compare(heldBy(b), heldBy(a)) })
 	for _, n := range u.largest {
-		if held := min(u.heldLocked(n.hash), u.total); held > most {
-			most, h = held, Holder{n.user, int(100 * held / u.total), resource}
+		if held := heldBy(n); held > max(u.total/notable, 1) { // a user with a single unit is not to blame
+			all = append(all, Holder{User: n.user, Percent: int(100 * held / u.total)})
 		}
 	}
-	return h
+	return all
 }
 
+// String returns "" if h names neither a cause nor a user.
 func (h Holder) String() string {
+	user := fmt.Sprintf("user %.100q holds %d%% of %s", h.User, h.Percent, h.Resource)
 	if h.User == "" {
-		return fmt.Sprintf("anonymous clients hold %d%% of %s", h.Percent, h.Resource)
+		user = fmt.Sprintf("anonymous clients hold %d%% of %s", h.Percent, h.Resource)
 	}
-	return fmt.Sprintf("user %.100q holds %d%% of %s", h.User, h.Percent, h.Resource)
+
+	switch {
+	case h.Percent == 0:
+		return h.Cause
+	case h.Cause == "":
+		return user
+	}
+	return h.Cause + "; " + user
 }
 
-// Clause returns h as the ending of a sentence, or "" if h is zero.
+// Clause returns h as the ending of a sentence, or "" if it has nothing to say.
 func (h Holder) Clause() string {
-	if h.Percent == 0 {
-		return ""
+	if text := h.String(); text != "" {
+		return "; " + text
 	}
-	return "; " + h.String()
+	return ""
 }
 
 // Attach returns a refusal from which HolderIn can get h. Its text is unchanged, because only

@@ -18,10 +18,16 @@ const (
 	Refuse       // new connections and subscriptions are refused
 )
 
+// shrunkParts divides the limit of a cache at the level Shrink.
+const shrunkParts = 4
+
 // Pressure holds the current level. It is safe for concurrent use. A nil Pressure is always Normal.
 type Pressure struct {
 	// IsolateUsers limits each user to its share of the memory. It must be set before any use.
 	IsolateUsers bool
+	// Transient returns the bytes that are in use but do not count as taken for the shares, such as
+	// those of packets and of caches that can shrink. It may be nil, and must be set before Watch.
+	Transient func() int64
 
 	level atomic.Int32
 	users userMemory
@@ -41,7 +47,10 @@ func (p *Pressure) Set(l Level) { p.level.Store(int32(l)) }
 // CacheLimit returns how many bytes a cache with the given limit may hold right now.
 func (p *Pressure) CacheLimit(limit int64) int64 {
 	if p.Level() >= Shrink {
-		return limit / 4
+		return limit / shrunkParts
 	}
 	return limit
 }
+
+// Shrinkable returns how much of its size a cache with the given limit gives up at the level Shrink.
+func Shrinkable(size, limit int64) int64 { return max(size-limit/shrunkParts, 0) }

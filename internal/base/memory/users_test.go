@@ -21,7 +21,12 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 			return collected
 		}, func(Level, Level, int64) {})
 
-		take := func(user string, n int64) { p.Charge(user, n*mib); used.Add(n * mib) }
+		held := map[string]int64{}
+		take := func(user string, n int64) {
+			p.Charge(user, "id", held[user], held[user]+n*mib)
+			held[user] += n * mib
+			used.Add(n * mib)
+		}
 		expectShare := func(user string, want int64) {
 			t.Helper()
 			var got int64
@@ -45,6 +50,59 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if err := p.CheckShare("meter", 10<<10); err != nil || p.Level() != Slow {
 			t.Errorf("at level %d, an ordinary device got %v", p.Level(), err)
+		}
+	})
+}
+
+func TestShareCountsOnlyWhatLasts(t *testing.T) {
+	for name, c := range map[string]struct {
+		extra       func(second int64) int64 // in MiB, besides 25 that are always in use
+		transient   bool
+		least, most int64 // the share
+	}{
+		"bursts of traffic":    {extra: func(s int64) int64 { return min(s%4, 1) * 40 }, least: 28, most: 40},
+		"buffers and caches":   {extra: func(int64) int64 { return 40 }, transient: true, least: 40, most: 40},
+		"a large list of bans": {extra: func(int64) int64 { return 40 }, least: 8, most: 12},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				extra := func() int64 {
+					if second := int64(time.Since(began) / time.Second); second > 0 {
+						return c.extra(second) * mib
+					}
+					return 0
+				}
+				p := Pressure{IsolateUsers: true}
+				if c.transient {
+					p.Transient = extra
+				}
+				go p.Watch(t.Context(), 100*mib, func(bool) int64 { return 25*mib + extra() }, func(Level, Level, int64) {})
+
+				time.Sleep(2 * time.Minute)
+				for range 100 {
+					time.Sleep(time.Second / 10)
+					if p.CheckShare("app", c.least*mib) != nil || p.CheckShare("app", (c.most+1)*mib) == nil {
+						t.Fatalf("%d MiB count as free, want a share of %d to %d", p.users.free()/mib, c.least, c.most)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A persistent session's subscriptions also take memory in the store, which no estimate includes.
+func TestShareIncludesWhatGrowthCauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := Pressure{IsolateUsers: true}
+		var held atomic.Int64
+		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return 25*mib + held.Load()*3/2 }, func(Level, Level, int64) {})
+		for time.Sleep(time.Second); p.CheckShare("pump", mib) == nil; time.Sleep(20 * time.Millisecond) {
+			p.Charge("pump", "id", held.Load(), held.Add(mib))
+		}
+		time.Sleep(time.Second)
+		if p.Level() >= Slow || held.Load() < 25*mib {
+			t.Errorf("the user holds %d MiB, and the level is %d", held.Load()/mib, p.Level())
 		}
 	})
 }

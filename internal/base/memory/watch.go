@@ -59,18 +59,18 @@ func Process(fresh bool) int64 {
 // Budget.Heap.
 func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
 	var lastHigh, nextFresh time.Time
-	var isDoubtful bool
-	p.users.ceiling.Store(heap * (slowPercent - hysteresis) / 100)
+	isDoubtful := p.IsolateUsers
 	for {
 		// A broker that refuses work allocates little, so no collection might show that the cause
 		// is gone. Forced collections take at most a twentieth of the time.
 		from, now := p.Level(), time.Now()
 		fresh := (from > Normal || isDoubtful) && now.After(nextFresh)
-		used := meter(fresh)
+		used := p.sample(meter, fresh)
 		if fresh {
 			nextFresh = now.Add(max(time.Second, 20*time.Since(now)))
 		}
-		isDoubtful = p.IsolateUsers && p.users.observe(used, fresh)
+		p.users.ceiling.Store(heap * (slowPercent - hysteresis) / 100) // the rest is known now
+		isDoubtful = p.IsolateUsers && p.users.isDoubtful(used)
 
 		percent := 100 * used / heap
 		to := max(levelAt(percent), min(from, levelAt(percent+hysteresis)))

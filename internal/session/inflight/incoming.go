@@ -1,5 +1,7 @@
 package inflight
 
+import "unsafe"
+
 // Step is the state of an incoming QoS 2 message.
 type Step byte
 
@@ -29,6 +31,9 @@ type incomingSlot struct {
 
 // Len returns the number of messages.
 func (in *Incoming) Len() int { return in.used }
+
+// Size returns the bytes of the table, which never shrinks.
+func (in *Incoming) Size() int { return len(in.slots) * int(unsafe.Sizeof(incomingSlot{})) }
 
 // Get returns the step of a packet ID, or nil if there is none. The caller may modify it. The
 // pointer is valid until the next Set or Remove.

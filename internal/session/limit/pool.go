@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
@@ -50,15 +51,22 @@ func (p *Pool) add(user string, n int64) {
 	}
 }
 
-// Explain completes the refusal of a shared resource with its largest holder, and with a hint
-// unless that is empty. The cause may be nil. If it is the user's share, e also says so.
+// Explain completes the refusal of a shared resource with its largest holder and a hint. The given
+// hint, which may be empty, is for the case that the holder comes without a remedy. The cause may
+// be nil. If it is the user's share, e also says so.
 func Explain(e *mqtt.Error, largest fair.Holder, cause error, hint string) *mqtt.Error {
-	if largest.Percent > 0 {
+	if largest.Percent > 0 || largest.Cause != "" {
 		e.LogFields = append(e.LogFields, "holder", largest)
 	}
+	hint = cmp.Or(largest.Remedy, hint)
+
+	// The user may be a back end or a whole fleet, so its share alone is no reason to suspect it.
 	if errors.Is(cause, fair.ErrShare) {
 		e.Reason += " for this user"
-		hint = "isolateUsers gives one user at most 80%; fix or ban its device, or " + hint
+		hint += "; isolateUsers gives one user at most 80%"
+		if largest.Cause == "" {
+			hint += ", and if a faulty device has taken that, fix the device instead"
+		}
 	}
 	if hint != "" {
 		e.LogFields = append(e.LogFields, "hint", hint)
