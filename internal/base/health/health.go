@@ -15,6 +15,7 @@ package health
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"strings"
 )
 
@@ -97,6 +98,18 @@ func (p Problem) WithLink(link string) Problem {
 func (p Problem) About(kind, name string) Problem {
 	p.Subject = Subject{Kind: kind, Name: name}
 	return p
+}
+
+// plainName matches a name that no shell or command would take for anything else.
+var plainName = regexp.MustCompile(`^\w[\w.@:-]{0,99}$`)
+
+// Argument returns a name for the command in a hint. Clients choose their names, so an unusual one
+// is left to the operator, who gets the placeholder instead.
+func Argument(name, placeholder string) string {
+	if plainName.MatchString(name) {
+		return name
+	}
+	return placeholder
 }
 
 const hintSeparator = "; "

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -177,14 +176,7 @@ func (p *problem) nodeNames() node {
 
 func remedyButton(a *action) node { return el("a.button.remedy", href(a.path), a.title) }
 
-// plainName matches a name that no shell or command would take for anything else.
-var plainName = regexp.MustCompile(`^\w[\w.@:-]*$`)
-
 // fillIn puts a user's name into the command of a hint. Only a command can change a password file.
-// Anyone can choose the name of a failed login, so an unusual one is left to the operator.
 func fillIn(hint, user string) string {
-	if !plainName.MatchString(user) {
-		return hint
-	}
-	return strings.Replace(hint, " FILE USER", " FILE "+user, 1)
+	return strings.Replace(hint, " FILE USER", " FILE "+health.Argument(user, "USER"), 1)
 }

@@ -13,10 +13,14 @@ import (
 )
 
 // census is a survey of the whole store that adds up, by publisher, the bytes that the reclaimer
-// may not delete. It does not change once it has been taken.
+// may not delete. Afterward, only the writes of small users are added; see admitSmallUserLocked.
 type census struct {
 	backlog holdings // the pending messages that are not overdue, each counted once
 	total   holdings // the same, plus the retained and delayed messages
+
+	// For the reports: total by client ID, and the largest backlogs.
+	publishers fair.Usage
+	largest    []store.Backlog
 
 	capacity int64 // see reclaimer.capacity
 	free     int64 // includes what the reclaimer may delete
@@ -60,7 +64,8 @@ func (r *reclaimer) capacity() int64 {
 	return min(u.Available()-u.Reserve+unwritten+returning+size, maxCapacity)
 }
 
-// takeCensus covers the log below end. Any goroutine may call it, even while segments are deleted.
+// takeCensus covers the log below end, and updates r.ownUse. Any goroutine may call it, even while
+// segments are deleted.
 func (r *reclaimer) takeCensus(capacity, end int64) (*census, error) {
 	limit := r.opts.RetentionBytes
 	c := &census{capacity: capacity, isCapped: limit > 0 && limit <= capacity}
@@ -73,6 +78,7 @@ func (r *reclaimer) takeCensus(capacity, end int64) (*census, error) {
 		pending = min(pending, limit)
 	}
 	c.free = space.Reusable(capacity, pending)
+	r.ownUse.Store(r.describeOwnUse(c))
 	return c, nil
 }
 
@@ -83,14 +89,16 @@ func (r *reclaimer) countPending(c *census, end int64) error {
 	settledAt, overdueAt := now-r.settleTime().Milliseconds(), now-r.opts.RetentionTime.Milliseconds()
 	overdueEnd := r.findOverdueEnd(segs, overdueAt)
 
-	v := &survey{end: end, omitsRemoved: true, stop: r.stop}
+	v := &survey{end: end, omitsRemoved: true, stop: r.stop, largest: ranking{limit: namedHolders}}
 	v.eachMessage = func(h *header, body []byte) {
 		if h.offset < overdueEnd && h.time < overdueAt {
 			return
 		}
-		user := fair.Nobody
-		if p, err := parseMessage(h, body); err == nil && !c.isCapped {
-			user = p.rec.Publisher.Holder()
+		p, _ := parseMessage(h, body) // a damaged message counts against nobody
+		c.publishers.Add(p.rec.Publisher.Client, h.size())
+		user := p.rec.Publisher.Holder()
+		if c.isCapped {
+			user = fair.Nobody
 		}
 		isSettled := h.time < settledAt
 		c.backlog.add(user, h.size(), isSettled)
@@ -111,7 +119,9 @@ func (r *reclaimer) countPending(c *census, end int64) error {
 	for i := 0; i < len(segs) && segs[i].base < end; i++ {
 		v.segments = append(v.segments, r.followIntoView(r.log.segmentList(segs, i, end)))
 	}
-	return r.surveyor.run(v)
+	err = r.surveyor.run(v)
+	c.largest = v.largest.top(namedHolders)
+	return err
 }
 
 // findOverdueEnd returns the offset below which a message from before overdueAt is overdue. As in
@@ -153,6 +163,7 @@ func (r *reclaimer) followIntoView(l *recordList) *recordList {
 func (r *reclaimer) countInView(c *census) error {
 	add := func(by store.Publisher, size int64) error {
 		c.total.add(by.Holder(), space.ViewCopies*size, true)
+		c.publishers.Add(by.Client, space.ViewCopies*size)
 		if isClosed(r.stop) {
 			return kv.Stop
 		}

@@ -2,17 +2,12 @@ package local
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
-
-// namedHolders is the number of backlogs that the report of a full disk names.
-const namedHolders = 3
 
 // fullError is the error for a write that does not fit. Its text omits the cause, which may name
 // clients, because /readyz shows it to anyone.
@@ -36,65 +31,11 @@ func (r *reclaimer) fullError() error {
 		where = fmt.Sprintf("in %s, which seems to have a quota of %d bytes,", r.opts.Dir, quota)
 	}
 	text := fmt.Sprintf("the disk is full: %d bytes are free %s and %d are kept in reserve", max(u.Available(), 0), where, u.Reserve)
-	cause, hint := r.explainFull()
-	problem := health.StoreFull.New(text + "; " + cause).WithHint(hint)
-	err := &fullError{text + "; free space or lower the retention", &health.Error{Err: store.ErrFull, Problem: problem}}
+	holder := r.explainShortage()
+	problem := health.StoreFull.New(text + holder.Clause()).WithHint(holder.Remedy)
+	err := &fullError{text + "; free space or lower the retention", &health.Error{Err: holder.Attach(store.ErrFull), Problem: problem}}
 	r.refusal.Store(err)
 	return err
-}
-
-// explainFull says what takes up the space, and what the operator can do.
-func (r *reclaimer) explainFull() (cause, hint string) {
-	if e := r.returning.blame.Load(); e != nil {
-		return e.cause, e.hint
-	}
-
-	var parts []string
-	for _, b := range *r.holders.Load() {
-		parts = append(parts, fmt.Sprintf("%.100q (%d bytes in %d messages)", b.Recipient, b.Bytes, b.Messages))
-	}
-	_, delayed := r.log.CountDelayed()
-	retained, backlog := r.view.retainedBytes.Load(), int64(0)
-	if len(parts) > 0 {
-		backlog = r.size()
-		cause = "the largest backlogs belong to " + strings.Join(parts, ", ")
-	}
-	enlarge, removeOthers := "free disk space", "remove other files from the disk"
-	if r.ledger.Quota() > 0 {
-		enlarge, removeOthers = "raise the quota", "raise the quota"
-	}
-	user := r.topUser.Load().Clause()
-	switch largest := max(backlog, delayed, retained); {
-	case r.ledger.Sizes().IsNegligible(largest):
-		return "the store itself holds little", removeOthers + ", or lower diskReserve"
-	case largest == backlog:
-		return cause + user, "let the subscribers read their backlog, delete their sessions (rocketmqtt sessions list), or " + enlarge
-	case largest == delayed:
-		return fmt.Sprintf("delayed messages take %d bytes%s", delayed, user), "cancel delayed messages, or " + enlarge
-	}
-	return fmt.Sprintf("retained messages take %d bytes%s", retained, user), "delete retained messages, or " + enlarge
-}
-
-// DiskHolder returns the user whose messages take most of the disk. It only loads a value, which is
-// kept up to date while Stats.NearlyFull or Stats.Full is set.
-func (s *Store) DiskHolder() fair.Holder { return *s.reclaimer.topUser.Load() }
-
-// findTopUser updates topUser, with at most 2% of the reclaimer's time. isNew means that the
-// problem is about to be reported for the first time.
-func (r *reclaimer) findTopUser(isNew bool) {
-	const interval = 10 * time.Second
-	began := time.Now()
-	if wait := r.nextTopUser.Sub(began); wait > 0 || (!isNew && wait > -interval) {
-		return
-	}
-
-	var top fair.Holder
-	c, err := r.takeCensus(r.capacity(), r.log.Next(0)) // the reclaimer's other scans report errors
-	if err == nil && !r.ledger.Sizes().IsNegligible(c.total.all.Total()) {
-		top = c.total.all.Largest(diskResource)
-	}
-	r.topUser.Store(&top)
-	r.nextTopUser = after(began, 50)
 }
 
 // forecastInterval is the least time between two surveys for a forecast.
@@ -106,6 +47,7 @@ func (r *reclaimer) forecast() error {
 	need, began := r.ledger.Usage().BelowWarning(), time.Now()
 	if need <= 0 || r.ledger.IsFull() {
 		r.nearlyFull.Store(false)
+		r.isStuck.Store(false)
 		return nil
 	}
 	if began.Before(r.nextForecast) {
@@ -114,9 +56,10 @@ func (r *reclaimer) forecast() error {
 
 	canFree, err := r.canFree(need - r.returning.expected().Bytes)
 	r.nextForecast = after(began, 20).Add(forecastInterval)
-	nearlyFull := !canFree || r.returning.isStuck()
+	r.isStuck.Store(r.returning.isStuck())
+	nearlyFull := !canFree || r.isStuck.Load()
 	if nearlyFull {
-		r.findTopUser(!r.nearlyFull.Load())
+		r.refreshOwnUse(!r.nearlyFull.Load())
 	}
 	r.nearlyFull.Store(nearlyFull)
 	return err
@@ -145,9 +88,9 @@ func (r *reclaimer) logDiskLevel() {
 	switch {
 	case full == r.loggedFull:
 	case full:
-		cause, hint := r.explainFull()
+		holder := r.explainShortage()
 		r.opts.Logger.Warn("the disk is nearly full; refusing publishes",
-			"free", u.Free, "reserve", u.Reserve, "log_bytes", r.size(), "dir", r.opts.Dir, "why", cause, "hint", hint)
+			"free", u.Free, "reserve", u.Reserve, "log_bytes", r.size(), "dir", r.opts.Dir, "why", holder.String(), "hint", holder.Remedy)
 	default:
 		r.opts.Logger.Info("disk space is available again; accepting publishes", "free", u.Free)
 	}

@@ -17,7 +17,7 @@ import (
 // Only a census (census.go) can tell which messages are pending. Until the next one, the store
 // assumes the worst: that all it has written since is pending, and belongs to the user who asks. A
 // write that passes even then is admitted. One that does not is refused only if a recent census
-// confirms that, and otherwise waits for a new one.
+// confirms that, and otherwise waits for a new one. A user that has next to nothing never waits.
 
 const (
 	// A census is followed by a pause of censusPause times its duration, which limits its CPU time.
@@ -33,9 +33,10 @@ const (
 	// maxGuessWait is how long writes wait for the first census, which may take minutes on a large
 	// disk. They are then admitted until it is complete.
 	maxGuessWait = time.Second
-	// maxDipWait is how long a user that holds next to nothing waits before it is refused. The free
-	// space dips for a moment whenever the view is flushed or compacted.
-	maxDipWait = time.Second
+	// A user has next to nothing while it holds less than one part in littleParts of the space that
+	// is certain to be free. At least one such part of the reserve always counts as free, because
+	// the free space dips whenever the view is flushed or compacted.
+	littleParts = 16
 	// maxShareWait is how long a write waits for subscribers to record their progress.
 	maxShareWait = 10 * time.Second
 )
@@ -116,7 +117,27 @@ func (s *Store) isWithinShareLocked(c *charge, r *space.Request) bool {
 	if fits && soon > room && d.grown >= d.tolerance() {
 		s.requestCensusLocked()
 	}
-	return fits
+	return fits || s.admitSmallUserLocked(c, r.Cost())
+}
+
+// admitSmallUserLocked exempts a write of n bytes if its user has next to nothing. The write then
+// counts as pending until the next census. If the growth since the last one was this user's after
+// all, it thus passes its share only by a small part of what is left.
+func (s *Store) admitSmallUserLocked(c *charge, n int64) bool {
+	d, u := &s.shares, s.ledger.Usage()
+	free := max(d.census.free-d.grown-d.shrunk, u.Available()-u.Reserve, u.Reserve/littleParts)
+	usage := &d.holdingsFor(c).all
+	held, little := usage.Held(c.user), free/littleParts
+	if held > little || n > fair.Room(held, free) {
+		return false
+	}
+
+	usage.Add(c.user, n)
+	if held+n > little/2 {
+		s.requestCensusLocked()
+	}
+	c.applies = false
+	return true
 }
 
 // resolveShareLocked either refuses a write that may exceed its user's share, or releases mu in
@@ -138,7 +159,7 @@ func (s *Store) resolveShareLocked(c *charge, r *space.Request) error {
 	d, now := &s.shares, time.Now()
 	c.since = cmp.Or(c.since, now)
 	if err := d.confirmRefusal(c, r.Cost(), now); err != nil {
-		return d.census.total.all.Largest(diskResource).Attach(fmt.Errorf("%w: %w", store.ErrFull, err))
+		return s.reclaimer.explainShortage().Attach(fmt.Errorf("%w: %w", store.ErrFull, err))
 	}
 
 	var timeout <-chan time.Time
@@ -169,9 +190,6 @@ func (d *diskShares) confirmRefusal(c *charge, n int64, now time.Time) error {
 		return nil
 	}
 	h, waited := d.holdingsFor(c), now.Sub(c.since)
-	if h.all.Held(c.user) < n && waited < maxDipWait {
-		return nil
-	}
 	unsettled := h.all.Total() - h.settled.Total()
 	if n+d.tolerance() <= fair.Room(h.settled.Held(c.user), d.census.free+unsettled) && waited < maxShareWait {
 		return nil

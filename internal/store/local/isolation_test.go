@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -305,4 +306,77 @@ func TestNearlyFullDiskNamesUser(t *testing.T) {
 			d.Errorf("the holder is %v, and NearlyFull is %v", h, d.Stats().NearlyFull)
 		}
 	})
+}
+
+// Sessions count against nobody, but their writes leave the store unsure of every user's room.
+func TestSmallUserDoesNotWaitForCensus(t *testing.T) {
+	onSharedDisk(t, local.Options{}, func(d *device) {
+		var isBlocked atomic.Bool
+		resume := make(chan struct{})
+		defer close(resume)
+		d.hoard("pump")
+		d.pass(5 * time.Second)
+		d.Start(store.Events{Readers: func() []store.Reader {
+			if strings.Contains(string(debug.Stack()), "renewCensus") {
+				isBlocked.Store(true)
+				<-resume
+			}
+			return nil
+		}})
+
+		m := messageOf("meter")
+		m.Payload = m.Payload[:1]
+		for range 100 {
+			d.expectAccepted(&store.Message{Topic: "operator", QoS: 1, Payload: noise()[:32<<10]}, 1)
+			d.expectAccepted(m, 1) // a wait would never end
+		}
+		m.Payload = noise()[:1000]
+		for !isBlocked.Load() { // it asks for the next census before it has used up its allowance
+			d.expectAccepted(m, 1)
+			d.pass(time.Second / 10)
+		}
+		d.expectAccepted(m, 5)
+	})
+}
+
+func TestOtherProgramsAreBlamedForTheirFiles(t *testing.T) {
+	const disk, others, backlog = 32 << 20, "other files have filled", `"away"`
+	for name, c := range map[string]struct {
+		before   int64 // the bytes that other programs have written days before the messages
+		messages int
+		after    int64 // and those that they try to write afterward
+		restart  bool
+		want     string
+	}{
+		"filled by others":              {messages: 200, after: disk, want: others},
+		"filled by others, restarted":   {messages: 200, after: disk, restart: true, want: others},
+		"nearly filled by others":       {messages: 200, after: 19 << 20, want: others},
+		"a backlog beside the system":   {before: 16 << 20, messages: 300, want: backlog},
+		"a backlog, and then the logs":  {messages: 720, after: disk, want: backlog},
+		"a backlog, and then a restart": {messages: 720, after: disk, restart: true, want: backlog},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDisk(t, crashfs.WithoutCrashes(), disk, local.Options{CheckInterval: time.Minute}, func(d *device) {
+				d.pass(0)
+				if c.before > 0 {
+					testutil.Must(d.T, d.disk.Occupy("system", c.before))
+					d.pass(72 * time.Hour)
+				}
+				subscribeOffline(d.T, d.Store, "away", "pump")
+				d.expectAccepted(messageOf("pump"), c.messages)
+				d.pass(0)
+				testutil.Must(d.T, d.disk.Occupy("logs", c.after))
+				if c.restart {
+					testutil.Must(d.T, d.Close())
+					d.open()
+				}
+				d.pass(2 * time.Minute)
+
+				got, stats := d.DiskHolder().String(), d.Stats()
+				if (!stats.Full && !stats.NearlyFull) || !strings.Contains(got, c.want) || strings.Contains(got, "pump") != (c.want == backlog) {
+					d.Errorf("with %d bytes free, the cause is %q, want %q", stats.DiskFree, got, c.want)
+				}
+			})
+		})
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -42,7 +41,7 @@ type reclaimer struct {
 	stop       <-chan struct{}
 
 	// the earliest times to repeat the scans of each kind
-	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune, nextForecast, nextTopUser time.Time
+	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune, nextForecast, nextOwnUse time.Time
 
 	recent    []logGrowth // see settled
 	pausedAt  int64       // the spare space when compactions were found to be paused, or 0
@@ -51,10 +50,15 @@ type reclaimer struct {
 		applied, live int64 // sessionView.appliedBytes and liveInView at that time
 	}
 
-	holders    atomic.Pointer[[]store.Backlog] // the largest, as of the last complete survey
-	topUser    atomic.Pointer[fair.Holder]     // see findTopUser
-	refusal    atomic.Pointer[fullError]       // a cache, which each attempt clears
-	nearlyFull atomic.Bool                     // see forecast
+	// For the reports of a shortage; see blame.go.
+	ownUse         atomic.Pointer[ownUse] // nil before the first census
+	usualRoom      atomic.Int64           // the result of room while space was not short
+	nextRoomSample time.Time
+	isInMemory     bool
+
+	refusal    atomic.Pointer[fullError] // a cache, which each attempt clears
+	nearlyFull atomic.Bool               // see forecast
+	isStuck    atomic.Bool               // held files are the reason for nearlyFull
 	loggedFull bool
 }
 
@@ -64,8 +68,8 @@ func newReclaimer(s *Store) *reclaimer {
 		opts: &s.opts, stats: &s.stats, limitedLog: s.limitedLog, again: s.trimSoon, stop: s.stop,
 		returning: &returningSpace{ledger: s.ledger, segments: &s.obsolete, view: s.view, opts: &s.opts},
 	}
-	r.holders.Store(new([]store.Backlog))
-	r.topUser.Store(new(fair.Holder))
+	_, r.isInMemory = s.plainFS.(*memoryFS)
+	r.guessRoom()
 	r.compacted.live = max(r.liveInView(), int64(r.view.db.Metrics().DiskSpaceUsage())-r.kept.Load().bytes)
 	r.settled()
 	return r
@@ -92,7 +96,9 @@ func (r *reclaimer) run() error {
 	if again || err != nil {
 		return err
 	}
-	return r.tolerate(r.forecast())
+	err = r.tolerate(r.forecast())
+	r.sampleRoom()
+	return err
 }
 
 // makeRoom makes one attempt to free disk space if any is needed, and reports whether another
@@ -121,7 +127,7 @@ func (r *reclaimer) makeRoom() (again bool, err error) {
 		r.pollSoon()
 	}
 	if a.Step == space.Exhausted && r.ledger.Usage().Lacks(a.Demand.Bytes) {
-		r.findTopUser(a.MayBeginRefusing())
+		r.refreshOwnUse(a.MayBeginRefusing())
 	}
 	r.refusal.Store(nil)
 	r.ledger.EndAttempt(a)
@@ -146,7 +152,6 @@ func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 			a.HasFreed, found, err = r.deleteUnneeded(a.Shortage, a.Effort)
 			if found != nil {
 				a.Unconfirmed = found.unconfirmed
-				r.holders.Store(new(found.largest.top(namedHolders)))
 			}
 		case space.ProbeQuota:
 			a.HasFreed = a.MayBeginRefusing() && r.ledger.ProbeQuota(true, r.stop)

@@ -144,7 +144,7 @@ func (r *reclaimer) surveySegments(segs segments, withKept bool) (*survey, error
 }
 
 func (r *reclaimer) surveyWith(found *survey, segs segments, withKept bool) (_ *survey, err error) {
-	found.end, found.largest = r.kept.Load().first, ranking{limit: namedHolders}
+	found.end = r.kept.Load().first
 	if withKept {
 		found.kept, err = r.kept.lists()
 		if err != nil {

@@ -90,7 +90,7 @@ func (q *Quota) admitWithinLimits(it Item) error {
 	var used amount
 	_, used.bytes = q.Totals()
 	if added := it.Size - replaced; q.Bytes > 0 && added > 0 && used.bytes+added > q.Bytes {
-		return q.refuse(allBytes, "retained messages use %d bytes, and the limit is %d (maxRetainedBytes)", used.bytes, q.Bytes)
+		return q.refuse(allBytes, "maxRetainedBytes", "retained messages use %d bytes, and the limit is %d", used.bytes, q.Bytes)
 	}
 	if need.topics > 0 && q.Topics > 0 {
 		first := topic.First(it.Topic)
@@ -99,7 +99,7 @@ func (q *Quota) admitWithinLimits(it Item) error {
 			return err
 		}
 		if used.topics >= q.Topics {
-			return q.refuse(first, "this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum)",
+			return q.refuse(first, "maxRetainedTopicNum", "this first-level topic has %d retained messages, and the limit is %d",
 				used.topics, q.Topics)
 		}
 	}
@@ -127,10 +127,16 @@ func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	return amount{0, it.Size - old.Size}, int64(len(value)), err
 }
 
-// refuse returns the error for a full scope.
-func (q *Quota) refuse(name, format string, args ...any) error {
+// refuse returns the error for a full scope, whose limit has the given key.
+func (q *Quota) refuse(name, key, format string, args ...any) error {
 	usage, _ := q.usageOf(name) // without it, the error only lacks the largest holder
-	return usage.Largest(resource).Attach(fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), store.ErrQuota))
+	return holderOf(usage, key).Attach(fmt.Errorf("%s (%s): %w", fmt.Sprintf(format, args...), key, store.ErrQuota))
+}
+
+func holderOf(usage *fair.Usage, key string) fair.Holder {
+	h := usage.Largest(resource)
+	h.Remedy = "raise " + key + ", or clear retained messages (rocketmqtt retained clear FILTER)"
+	return h
 }
 
 // admitShare checks that the user may take what the message needs. used includes that.
@@ -166,7 +172,7 @@ func (q *Quota) admitShare(it Item, need, used amount) (err error) {
 func checkShare(usage *fair.Usage, user string, n, limit int64, key string) (room int64, err error) {
 	free := limit - usage.Total()
 	if err := usage.Check(user, n, free); err != nil {
-		return 0, usage.Largest(resource).Attach(fmt.Errorf("%w (%s): %w", err, key, store.ErrQuota))
+		return 0, holderOf(usage, key).Attach(fmt.Errorf("%w (%s): %w", err, key, store.ErrQuota))
 	}
 	return fair.Room(usage.Held(user), free), nil
 }

@@ -145,6 +145,12 @@ func HeadOf(r pebble.Reader, client string) (*Head, error) {
 	return h, d.end()
 }
 
+// SessionBytes estimates the disk space of the sessions that have been flushed, or returns 0.
+func SessionBytes(db *pebble.DB) int64 {
+	n, _ := db.EstimateDiskUsage([]byte{keySession}, []byte{keySession + 1})
+	return int64(n)
+}
+
 // FiltersOf returns the topic filters of a stored session, as the client sent them.
 func FiltersOf(r pebble.Reader, client string) (filters []string, err error) {
 	prefix := sessionKey(client, partFilter)

@@ -130,6 +130,19 @@ func (f *FS) Limit(bytes int64) {
 	f.limit = bytes
 }
 
+// Occupy writes a file of the given size, or as much of it as fits, as another program would.
+func (f *FS) Occupy(name string, bytes int64) error {
+	if usage, err := f.GetDiskUsage(name); err == nil {
+		bytes = min(bytes, int64(usage.AvailBytes))
+	}
+	file, err := f.Create(name, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(make([]byte, bytes))
+	return errors.Join(err, file.Close())
+}
+
 // Quota sets a limit that GetDiskUsage does not show. Writes beyond it fail with EDQUOT.
 func (f *FS) Quota(bytes int64) {
 	f.mu.Lock()
