@@ -95,6 +95,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 
 func (n *Node) largestHolders() metrics.Holders {
 	h := metrics.Holders{Connections: n.server.LargestUser(), Memory: n.pressure.LargestUser(), Retained: n.sessions.LargestRetainer()}
+	h.Drops = n.sessions.Stats().Dropped.Leaders()
 	if n.embedded != nil {
 		h.Disk = n.embedded.DiskHolder()
 	}

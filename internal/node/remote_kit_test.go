@@ -112,6 +112,7 @@ func (n *operatedNode) run(line string) string {
 		Explain  ctl.Explain  `cmd:""`
 		Messages ctl.Messages `cmd:""`
 		Retained ctl.Retained `cmd:""`
+		Delayed  ctl.Delayed  `cmd:""`
 		Top      ctl.Top      `cmd:""`
 		Groups   ctl.Groups   `cmd:""`
 		Bridges  ctl.Bridges  `cmd:""`

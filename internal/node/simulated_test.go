@@ -21,7 +21,8 @@ type harness = nodetest.Node
 // simulated is a node with a fake disk and a system clock that can be set.
 type simulated struct {
 	*harness
-	t *testing.T
+	t     *testing.T
+	files *crashfs.FS
 
 	slowOp, delay atomic.Int64 // see slowDown
 	clockAhead    atomic.Int64
@@ -39,12 +40,16 @@ func (s *simulated) setClock(to time.Time) { s.clockAhead.Store(int64(time.Until
 
 // simulateAt starts a node whose system clock shows the given time.
 func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
-	s := &simulated{t: t}
+	return simulateOn(t, boot, 10<<30, settings...)
+}
+
+// simulateOn is like simulateAt, with a disk of the given size.
+func simulateOn(t *testing.T, boot time.Time, diskSize int64, settings ...string) *simulated {
+	s := &simulated{t: t, files: crashfs.WithoutCrashes()}
 	s.setClock(boot)
 
-	files := crashfs.WithoutCrashes()
-	files.Limit(10 << 30)
-	disk := errorfs.Wrap(files, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	s.files.Limit(diskSize)
+	disk := errorfs.Wrap(s.files, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if int64(op.Kind) == s.slowOp.Load() && strings.HasSuffix(op.Path, ".log") {
 			for began := time.Now(); time.Since(began) < time.Duration(s.delay.Load()); {
 				time.Sleep(time.Second / 10)

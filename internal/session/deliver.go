@@ -174,6 +174,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	}
 	if !p.Live {
 		out.postponed++
+		out.publishers.edit().Add(rec.Publisher.Client, 1)
 		return
 	}
 	if rec.Offset < p.Next {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
@@ -53,6 +54,11 @@ func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
 		return s.Wait, false
 	}
 
+	var publisher fair.Leader
+	if m := c.out.publishers.p; m != nil {
+		publisher = m.Leader(time.Now())
+	}
+
 	// A consumer may have a message in its own memory that is older than its session's messages.
 	// That message has no position, so its arrival time serves as the measure of progress.
 	entry := c.out.findOldestLocked(&s)
@@ -75,7 +81,7 @@ func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
 	if entry != nil {
 		s.Group = entry.Group
 	}
-	s.Client, s.Postponed = c.id, int64(c.out.postponed)
+	s.Client, s.Postponed, s.Publisher = c.id, int64(c.out.postponed), publisher
 	_, s.Lag = c.out.cursors.Lag(c.m.opts.Store.Next)
 	return s.Wait, true
 }

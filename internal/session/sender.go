@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -32,6 +33,7 @@ type sender struct {
 
 	// These counters may wrap around. See State and waiting.Wait.
 	acked, postponed uint32
+	publishers       rare[fair.Majority] // of the postponed messages
 	// a delivery is waiting for room, so an acknowledgment must schedule the task
 	waiting bool
 }
@@ -76,6 +78,9 @@ func (out *sender) shrinkLocked() {
 	out.window.Shrink()
 	out.resend.shrinkLocked()
 	out.merged, out.matched = rare[mergeBuffers]{}, nil
+	if out.postponed == 0 {
+		out.publishers.p = nil
+	}
 }
 
 // hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].

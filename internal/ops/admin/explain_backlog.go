@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 )
 
 // observeTime is how long Explain watches a client.
@@ -58,8 +59,22 @@ func (e *explainer) explainOffline() bool {
 	case e.last != nil && e.last.QoS == 0:
 		return e.stop("the client is offline, and the last message had QoS 0, which is only delivered to connected clients",
 			"publish with QoS 1, and "+remedy)
+	case e.last != nil && e.last.Expires != nil && e.last.Expires.Before(e.a.clock().Wall()):
+		return e.stop(fmt.Sprintf("the client is offline, and the last message expired at %s, so it will not be delivered",
+			e.last.Expires.Format(timeFormat)), drop.Expired.Remedy()+"; then publish the message again, and "+remedy)
 	}
-	return e.stop("the client is offline, so its messages are kept in its session"+e.unnamedRefusals(), remedy)
+	return e.stop("the client is offline, so its messages are kept in its session"+e.describeExpiry()+e.unnamedRefusals(), remedy)
+}
+
+// describeExpiry returns a suffix that says how long messages wait, or "" if they do not expire.
+func (e *explainer) describeExpiry() string {
+	if e.last != nil && e.last.Expires != nil {
+		return " until they expire, the last one at " + e.last.Expires.Format(timeFormat)
+	}
+	if limit := e.a.setting("maxMessageExpiry"); limit != "" && limit != "0" {
+		return fmt.Sprintf(" until they expire (maxMessageExpiry=%s); older ones are gone", limit)
+	}
+	return ""
 }
 
 // explainFullWindow measures the client's acknowledgments, because a slow client and a stuck one

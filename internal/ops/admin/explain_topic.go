@@ -107,6 +107,9 @@ func (e *explainer) findLastMessage() (searched bool) {
 			e.last = &m
 		}
 	}
+	if e.last != nil && len(candidates) == 2 { // the topic tree does not know the expiry
+		e.last.Expires = log.Messages[0].Expires
+	}
 	for _, m := range log.Messages {
 		if at := parseLogID(m.ID); at != nil && m.QoS > 0 {
 			e.logged = append(e.logged, *at)

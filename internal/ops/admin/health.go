@@ -8,7 +8,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 )
 
 // Problem is a condition that needs an operator's attention.
@@ -42,8 +41,8 @@ func (a *Admin) problems(now *sample) []Problem {
 	return all
 }
 
-// nameHolders adds the largest holder to each problem about a full resource. The sources leave it
-// out, because /readyz shows their texts to anyone.
+// nameHolders adds the largest holder and its remedy to each problem about a full resource. The
+// sources leave them out, because /readyz shows their texts to anyone.
 func nameHolders(all []Problem, holders *metrics.Holders, notReady error) {
 	byProblem := map[string]fair.Holder{
 		health.NotAcceptingClients.Name:  fair.HolderIn(notReady),
@@ -52,9 +51,11 @@ func nameHolders(all []Problem, holders *metrics.Holders, notReady error) {
 		health.DiskNearlyFull.Name:       holders.Disk,
 	}
 	for i := range all {
-		if clause := byProblem[all[i].Name].Clause(); clause != "" {
+		holder := byProblem[all[i].Name]
+		if clause := holder.Clause(); clause != "" {
 			all[i].Text = strings.TrimSuffix(all[i].Text, ".") + clause
 		}
+		all[i] = all[i].WithHint(holder.Remedy)
 	}
 }
 
@@ -75,59 +76,6 @@ func healthOf(all []Problem) string {
 		return HealthCritical
 	}
 	return HealthWarning
-}
-
-// dropCause is one way in which the node can lose a message.
-type dropCause struct {
-	count      func(*metrics.Snapshot) int64
-	what, hint string
-}
-
-var notRetained = metric("messages_dropped_total", "not_retained")
-
-// dropCauses omits expired messages. Their publishers asked for the expiry, and it is routine for
-// devices that sleep. It also omits messages that a client may not read.
-var dropCauses = []dropCause{
-	{
-		metric("messages_dropped_total", "full"), "with QoS 0 for clients that read too slowly",
-		"find the slow clients (rocketmqtt top), and publish and subscribe with QoS 1 so that their messages wait",
-	},
-	{
-		metric("messages_dropped_total", "too_large"), "above a client's Maximum Packet Size",
-		"raise the Maximum Packet Size of the clients, or publish smaller messages",
-	},
-	{
-		metric("messages_dropped_total", "queue_limit"), "beyond maxQueuedMessages", "raise maxQueuedMessages",
-	},
-	{
-		metric("messages_dropped_total", "shared_gone"), "with QoS 2 for a group member whose session ended",
-		"give the members of shared subscriptions persistent sessions",
-	},
-	{metric("messages_dropped_total", "no_reader"), "that no member of a group may read", drop.NoReader.Remedy()},
-	{metric("messages_dropped_total", "unprintable"), "with control characters in the topic", drop.Unprintable.Remedy()},
-	{notRetained, "delivered but not retained", "raise maxRetainedTopicNum or maxRetainedBytes"},
-	{metric("messages_dropped_total", "deleted"), "deleted while pending for a session", drop.NoSpace.Remedy()},
-	{
-		metric("rocketmq_dropped_qos0_messages_total"),
-		"with QoS 0 that RocketMQ did not accept", "run rocketmqtt doctor to check RocketMQ",
-	},
-}
-
-func dropProblems(now, before *sample) []Problem {
-	var counts, hints []string
-	for _, c := range dropCauses {
-		if n := c.count(now.s) - c.count(before.s); n > 0 {
-			counts, hints = append(counts, fmt.Sprintf("%d %s", n, c.what)), append(hints, c.hint)
-		}
-	}
-	if counts == nil {
-		return nil
-	}
-	text := fmt.Sprintf("messages were dropped in the last %s: %s", seconds(now.at.Sub(before.at)), strings.Join(counts, ", "))
-	if notRetained(now.s) > notRetained(before.s) {
-		text += now.s.Holders.Retained.Clause()
-	}
-	return []Problem{health.MessagesDropped.New(text).WithHint(strings.Join(hints, "; "))}
 }
 
 func seconds(d time.Duration) string {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -65,7 +66,7 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 		kind = health.BridgeLagging
 	case t.Cause.IsSubscriber() && t.isStalled(now):
 		kind, verb = health.SubscriberStalled, "is stalled"
-	case (t.Cause.IsSubscriber() || t.Cause == waiting.CatchUp) && t.isGrowing(now):
+	case t.isFallingBehind(now):
 		kind, verb = health.GrowingLag, "is falling behind"
 	}
 
@@ -75,12 +76,34 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 	} else if t.Lag > 0 {
 		p.Text += ", with a lag of " + plural(t.Lag, "log record")
 	}
+	if w := t.Publisher; w.Name != "" && t.isFallingBehind(now) && !t.isStalled(now) {
+		p.Text += fmt.Sprintf("; client %q publishes %d%% of its messages, about %.0f per second", truncate(w.Name), w.Percent, max(w.Rate, 1))
+		hint = withPublisherRemedy(hint, w)
+	}
 	if t.Err != nil {
 		p.Text += fmt.Sprintf(": %.500s", t.Err)
 	} else if t.Holdup != nil && t.Holdup.Err != "" {
 		p.Text += ": " + t.Holdup.Err
 	}
 	return p.WithHint(hint).WithLink(t.link()).About(t.culprit())
+}
+
+// floodRate is the number of messages per second from which one client is more likely to be at fault
+// than a subscriber that cannot keep up with it.
+const floodRate = 100
+
+// withPublisherRemedy adds a remedy for the publisher of most of a slow subscriber's messages, if
+// there is one. A change on either side helps, so the order only says which is more likely needed.
+func withPublisherRemedy(forSubscriber string, publisher fair.Leader) string {
+	if publisher.Name == "" {
+		return forSubscriber
+	}
+	slowDown := fmt.Sprintf("make client %q publish less", truncate(publisher.Name))
+	if publisher.Rate < floodRate {
+		return forSubscriber + "; or " + slowDown
+	}
+	return slowDown + ", or limit every client with a maxPublishRate that the subscriber can keep up with; " +
+		"if that rate is intended, turn to the subscriber: " + forSubscriber
 }
 
 // describeCause returns what completes "waiting for", and the remedy.

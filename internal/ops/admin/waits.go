@@ -78,6 +78,11 @@ func (t *trackedWait) isGrowing(now time.Time) bool {
 	return t.Lag >= t.firstLag+minPileUp && t.Lag >= t.peakLag-t.peakLag/10 && now.Sub(t.grew) < trendTime
 }
 
+// isFallingBehind reports whether the lag grows although the node itself is not in the way.
+func (t *trackedWait) isFallingBehind(now time.Time) bool {
+	return (t.Cause.IsSubscriber() || t.Cause == waiting.CatchUp) && t.isGrowing(now)
+}
+
 // pileUp estimates how many messages have queued up. A session's lag will not do, because it
 // includes other topics, and thus grows for a sleeping device with a single command.
 func (t *trackedWait) pileUp() int64 {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
@@ -47,8 +48,11 @@ type Sources struct {
 	Failed            bool  // the store has failed and accepts no more writes
 }
 
-// Holders lists the user that holds most of each resource. Problems name them, but no metric does.
-type Holders struct{ Connections, Memory, Retained, Disk fair.Holder }
+// Holders says who has filled each resource. Problems name them, but no metric does.
+type Holders struct {
+	Connections, Memory, Retained, Disk fair.Holder
+	Drops                               drop.Leaders
+}
 
 // RocketMQ holds the sources that exist only on RocketMQ.
 type RocketMQ struct {

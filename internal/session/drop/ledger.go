@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -25,6 +26,16 @@ type Ledger struct {
 
 	counts [Reasons]atomic.Int64
 	recent [recentSlots]slot
+
+	leadersMu  sync.Mutex
+	recipients [Reasons]fair.Majority
+	publishers fair.Majority // of the drops with the reason Full
+}
+
+// Leaders names the clients that account for most of the recent drops.
+type Leaders struct {
+	Recipients [Reasons]fair.Leader
+	Publisher  fair.Leader // of the drops with the reason Full
 }
 
 type slot struct {
@@ -35,7 +46,7 @@ type slot struct {
 }
 
 // Drop records that a recipient, which is a client ID or "$share/name/filter", does not get rec. It
-// does not allocate, and may be called with any lock held.
+// allocates only to remember a longer name than before, and may be called with any lock held.
 func (l *Ledger) Drop(recipient string, rec *store.Record, why Reason) {
 	l.drop(recipient, rec, why, 1)
 }
@@ -59,6 +70,27 @@ func (l *Ledger) drop(recipient string, rec *store.Record, why Reason, n int64) 
 	s.mu.Lock()
 	s.key, s.when, s.why = key, now, why
 	s.mu.Unlock()
+
+	// A sample is enough, so the event loops do not wait for each other.
+	if l.leadersMu.TryLock() {
+		l.recipients[why].Add(recipient, float64(n))
+		if why == Full {
+			l.publishers.Add(rec.Publisher.Client, float64(n))
+		}
+		l.leadersMu.Unlock()
+	}
+}
+
+// Leaders must be called every few seconds, because it also discounts the older drops.
+func (l *Ledger) Leaders() (all Leaders) {
+	now := time.Now()
+	l.leadersMu.Lock()
+	defer l.leadersMu.Unlock()
+	for why := range l.recipients {
+		all.Recipients[why] = l.recipients[why].Leader(now)
+	}
+	all.Publisher = l.publishers.Leader(now)
+	return all
 }
 
 func keyOf(recipient, name string) uint64 {

@@ -36,7 +36,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"connection full", "the client is reading too slowly, so the QoS 0 message was dropped",
 		"publish and subscribe with QoS 1, so that messages wait",
 	},
-	Expired: {"expired", "the message has expired", "publish with a longer Message Expiry Interval"},
+	Expired: {"expired", "the message has expired", "publish with a longer Message Expiry Interval, or raise maxMessageExpiry if it is set"},
 	TooLarge: {
 		"too large for the client", "the message exceeds the client's Maximum Packet Size",
 		"raise the client's Maximum Packet Size, or publish smaller messages",
@@ -45,8 +45,11 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"shared subscriber gone", "a member's session ended during a QoS 2 delivery",
 		"give the members of shared subscriptions persistent sessions",
 	},
-	NotRetained: {"not retained", "the message was delivered, but not retained", "raise maxRetainedTopicNum or maxRetainedBytes"},
-	QueueLimit:  {"maxQueuedMessages", "too many messages were queued while the client was offline", "raise maxQueuedMessages"},
+	NotRetained: {
+		"not retained", "the message was delivered, but not retained",
+		"make room for it; rocketmqtt status and the log say whether the disk or a limit of retained messages is full",
+	},
+	QueueLimit: {"maxQueuedMessages", "too many messages were queued while the client was offline", "raise maxQueuedMessages"},
 	NoReader: {
 		"no member may read", "no member of the shared subscription may read the topic",
 		"allow a member to read the topic, or narrow the group's filter",

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -48,9 +49,10 @@ type Group struct {
 	part     part
 	declined declined
 	exchange offerExchange
-	// the last failed read, for Groups.Wait
-	readErr   error
-	readErrAt store.Position
+	// for Groups.Wait: the last failed read, and the publishers of the latest messages
+	readErr    error
+	readErrAt  store.Position
+	publishers fair.Majority
 }
 
 type member struct {
@@ -84,6 +86,9 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.part.units != 0 && subs[0].Precedes(rec) {
+		if rec.QoS > 0 { // the others never wait
+			g.publishers.Add(rec.Publisher.Client, 1)
+		}
 		g.dispatcher.deliverLocked(rec)
 	}
 }

@@ -1,6 +1,8 @@
 package share
 
 import (
+	"time"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -18,7 +20,7 @@ func (gs *Groups) Wait(name string, q *waiting.Query) (waiting.Wait, bool) {
 		return s.Wait, false
 	}
 	g.findWaitLocked(&s)
-	s.Group = name
+	s.Group, s.Publisher = name, g.publishers.Leader(time.Now())
 	_, s.Lag = g.dispatcher.slowestCursorsLocked().Lag(g.opts.Store.Next)
 	return s.Wait, s.Found()
 }

@@ -8,6 +8,7 @@ package waiting
 import (
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -47,6 +48,8 @@ type Wait struct {
 
 	Lag       int64 // see cursor.List.Lag
 	Postponed int64 // the messages that have arrived since a session fell behind
+	// Publisher is the client that has sent most of the messages that have arrived lately.
+	Publisher fair.Leader
 }
 
 // Holdup is what a bridge, a webhook or a subscription of the program knows about its receiver.
