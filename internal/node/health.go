@@ -14,6 +14,7 @@ func (n *Node) addProblemSources() {
 	t := n.problems
 	t.AddSource(health.Memory, n.memoryProblems)
 	t.AddSource(health.Ports, n.server.Problems)
+	t.AddSource(health.Clients, n.server.ClientProblems)
 	t.AddSource(health.Bridges, n.consumers.Problems)
 	t.AddSource(health.Users, n.usersProblems)
 	t.AddSource(health.Certificates, n.certificates.problems)

@@ -24,9 +24,12 @@ const (
 	connecting
 	requesting // SUBSCRIBE, UNSUBSCRIBE and AUTH
 	ending
-	smallPackets // memory for incomplete packets of up to smallPacket bytes
+	smallPackets // memory for incomplete packets; see packetLane
+	mediumPackets
 	largePackets
 	flushing // not a lane: the connection waits for its last output to be written
+	// not a lane: the connection has received much of a packet without a reservation
+	unreserved
 )
 
 // admissionLane is a semaphore whose waiters have no goroutines. Its unit is a connection or a
@@ -41,6 +44,8 @@ type admissionLane struct {
 	watched  uint32
 	finished int64
 	waiting  []waiter
+
+	reversedAt uint32 // see reverse
 }
 
 // waiter is an entry in a lane's list. It is stale if the connection has stopped in the meantime.
@@ -48,6 +53,7 @@ type waiter struct {
 	c     *conn
 	since uint32
 	units int32
+	lacks int32 // bytes by which the buffer of a waiting packet has to grow
 }
 
 func (s *Server) initLanes() {
@@ -56,10 +62,10 @@ func (s *Server) initLanes() {
 		l := &s.lanes[id]
 		l.id = id
 		switch id {
-		case smallPackets:
+		case smallPackets, mediumPackets:
 			l.least, l.most = o.MaxPartial/8, o.MaxPartial/8
 		case largePackets:
-			l.least, l.most = o.MaxPartial/8*3, o.MaxPartial/8*3
+			l.least, l.most = o.MaxPartial/4, o.MaxPartial/4
 		default:
 			l.least, l.most = int64(min(o.Workers, o.MaxWorkers)), int64(o.MaxWorkers)
 		}
@@ -91,16 +97,43 @@ func (l *admissionLane) leave(units int32) {
 	l.admitLocked()
 }
 
+// reverse turns the list around, because a connection has ended without using its turn. Whether a
+// parked connection has stalled too shows only when it gets the turn, and clients tend to stall
+// together. Serving both ends lets a newcomer pass them all, and does not starve the oldest.
+// Connections that end within interval ticks count as one, or their reversals would cancel out.
+func (l *admissionLane) reverse(now uint32, interval int32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if since(now, l.reversedAt) > interval {
+		l.reversedAt = now
+		slices.Reverse(l.waiting)
+	}
+}
+
+// longestWait returns for how many ticks the oldest entry has been waiting, or 0.
+func (l *admissionLane) longestWait(now uint32) (ticks int32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, w := range l.waiting {
+		ticks = max(ticks, since(now, w.since))
+	}
+	return ticks
+}
+
 // add parks c. The caller must be the connection's reader, and no longer is afterward.
 func (l *admissionLane) add(c *conn, units int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	w := waiter{c: c, since: c.s.now(), units: units}
+	if l.id >= smallPackets {
+		w.lacks = units - int32(len(c.in.mem))
+	}
 	c.parked.Store(uint32(l.id))
-	l.waiting = append(l.waiting, waiter{c, c.s.now(), units})
+	l.waiting = append(l.waiting, w)
 	l.admitLocked()
 }
 
-// admitLocked starts a reader for each waiting connection that fits, in order of arrival.
+// admitLocked starts a reader for each waiting connection that fits, in the order of the list.
 func (l *admissionLane) admitLocked() {
 	for len(l.waiting) > 0 && l.fitsLocked(l.waiting[0].units) {
 		w := l.waiting[0]
@@ -109,11 +142,28 @@ func (l *admissionLane) admitLocked() {
 		if len(l.waiting) == 0 {
 			l.waiting = nil
 		}
-		if w.c.parked.CompareAndSwap(uint32(l.id), 0) {
-			l.used += int64(w.units)
-			w.c.noteEntered(l.id, w.units)
-			go w.c.serveOffLoop()
+		l.startLocked(w)
+	}
+}
+
+// admitBeyondLimit starts a reader for each waiting connection that matches.
+func (l *admissionLane) admitBeyondLimit(match func(waiter) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting = slices.DeleteFunc(l.waiting, func(w waiter) bool {
+		admitted := match(w)
+		if admitted {
+			l.startLocked(w)
 		}
+		return admitted
+	})
+}
+
+func (l *admissionLane) startLocked(w waiter) {
+	if w.c.parked.CompareAndSwap(uint32(l.id), 0) {
+		l.used += int64(w.units)
+		w.c.noteEntered(l.id, w.units)
+		go w.c.serveOffLoop()
 	}
 }
 
@@ -160,12 +210,14 @@ func (s *Server) tickLanes(now uint32) {
 	}
 	s.lanes[requesting].tick(now, second, never)
 	s.lanes[ending].tick(now, second, never)
-	for _, id := range []laneID{smallPackets, largePackets} {
+	s.lendIdleMemory(now)
+	for id := smallPackets; id <= largePackets; id++ {
 		for _, c := range s.lanes[id].tick(now, second, packetIsLate) {
-			c.rejectInput(noMemoryForPacket())
+			c.rejectInput(noMemoryForPacket("hint", "raise memoryLimit; rocketmqtt status shows what is holding the memory"))
 			s.lanes[ending].add(c, 1)
 		}
 	}
+	s.noteWaits(now)
 }
 
 // closeWaitingConnect ends a connection whose CONNECT has waited too long in its lane. Like every
@@ -197,6 +249,7 @@ func (c *conn) noteEntered(id laneID, units int32) {
 		c.working = id
 	} else {
 		c.reserved = units
+		c.holds.Store(uint32(id))
 	}
 }
 

@@ -65,6 +65,9 @@ type conn struct {
 	keepAlive    atomic.Uint32 // ticks allowed without a packet; 0 for no limit
 	lastPacketAt atomic.Uint32 // when the last packet arrived; 0 while packets are being handled
 	partialAt    atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
+	progressAt   atomic.Uint32 // when the socket's input last reached a multiple of progressBytes
+	longestGap   atomic.Int32  // most ticks between two such times in the current packet
+	holds        atomic.Uint32 // the laneID of the memory for the current packet, or unreserved
 	outputSince  atomic.Uint32 // when output became pending, or 0 if there is none
 	closeAt      atomic.Uint32 // when Close was called
 	lingerBy     atomic.Uint32 // when linger gives up; 0 until it begins

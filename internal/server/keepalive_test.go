@@ -34,7 +34,7 @@ func TestKeepAliveIsRefreshed(t *testing.T) {
 		begin, more []byte
 	}{
 		{"pings", nil, pingreq},
-		{"a large packet", []byte{0x30, 0xFF, 0xFF, 0x7F}, make([]byte, aliveBytes)},
+		{"a large packet", []byte{0x30, 0xFF, 0xFF, 0x7F}, make([]byte, progressBytes)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := start(t, Options{}, func(r *recorder) { r.keepAlive, r.maxPacket = keepAlive, 10<<20 })

@@ -112,7 +112,9 @@ type listener struct {
 	stop chan struct{} // closed by the close method
 	// opening is a semaphore for the connections that have been accepted and have no Client yet.
 	// Each has a goroutine, so the kernel's backlog is a cheaper place for the others to wait.
-	opening chan struct{}
+	opening  chan struct{}
+	waits    atomic.Bool   // an accepted socket is waiting for opening
+	waitedAt atomic.Uint32 // when such a wait last ended
 
 	maxConn           int
 	pool              *limit.Pool
@@ -243,9 +245,7 @@ func (l *listener) next() (*conn, error) {
 		if l.failed.Load() != nil {
 			l.failed.Store(nil)
 		}
-		select {
-		case l.opening <- struct{}{}:
-		case <-l.stop:
+		if !l.beginOpening() {
 			_ = nc.Close()
 			return nil, net.ErrClosed
 		}
@@ -270,6 +270,24 @@ func (l *listener) admit(nc net.Conn) *conn {
 		return nil
 	}
 	return c
+}
+
+// beginOpening waits for a slot in l.opening. It returns false if the listener is closed.
+func (l *listener) beginOpening() bool {
+	select {
+	case l.opening <- struct{}{}:
+		return true
+	default:
+	}
+	l.waits.Store(true)
+	defer l.waits.Store(false)
+	select {
+	case l.opening <- struct{}{}:
+		l.waitedAt.Store(l.s.now())
+		return true
+	case <-l.stop:
+		return false
+	}
 }
 
 // endOpening lets the listener accept another connection. It is idempotent.

@@ -10,6 +10,10 @@ import (
 // smallPacket is the size in bytes up to which a packet does not wait behind larger ones.
 const smallPacket = 64 << 10
 
+// The bounds of the size in bytes that separates medium packets from large ones. They are about a
+// quarter of the default packet limit, with the least memory and with much of it.
+const minLargePacket, maxLargePacket = 256 << 10, 1 << 20
+
 // mayGrowInput reports whether c.in, which is full, may grow for the rest of its packet. If not,
 // the connection has to wait or has been closed.
 //
@@ -23,19 +27,42 @@ func (c *conn) mayGrowInput() bool {
 	case c.packetSize > smallPacket && int64(c.packetSize) > o.MaxPacket:
 		return c.rejectInput(noMemoryForPacket())
 	}
-	return c.enter(packetLane(int32(c.packetSize)), int32(c.packetSize))
+	return c.enter(c.s.packetLane(int32(c.packetSize)), int32(c.packetSize))
 }
 
-func packetLane(size int32) laneID {
-	if size <= smallPacket {
+// lendIdleMemory admits waiting packets beyond the shares of their lanes, as far as
+// Options.MaxPartial has room. It leaves out short waits, which fast uploads cause, because more of
+// those at a time would only make more garbage.
+func (s *Server) lendIdleMemory(now uint32) {
+	room := s.opts.MaxPartial - s.inPool.held.Load()
+	fits := func(w waiter) bool {
+		if since(now, w.since) < s.stalls.wait || int64(w.lacks) > room {
+			return false
+		}
+		room -= int64(w.lacks)
+		return true
+	}
+	for id := smallPackets; id <= largePackets; id++ {
+		s.lanes[id].admitBeyondLimit(fits)
+	}
+}
+
+// packetLane returns the lane for a packet of the given size. An upload over a slow link keeps its
+// reservation for minutes, so much smaller packets must not be in the same lane.
+func (s *Server) packetLane(size int32) laneID {
+	switch {
+	case size <= smallPacket:
 		return smallPackets
+	case int64(size) <= min(max(s.opts.MaxPartial/16, minLargePacket), maxLargePacket):
+		return mediumPackets
 	}
 	return largePackets
 }
 
-func noMemoryForPacket() *mqtt.Error {
+func noMemoryForPacket(fields ...any) *mqtt.Error {
 	return &mqtt.Error{
-		Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets", LogFields: []any{"key", "memoryLimit"},
+		Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets",
+		LogFields: append([]any{"key", "memoryLimit"}, fields...),
 	}
 }
 
@@ -45,14 +72,28 @@ func (c *conn) releaseInput() {
 		c.s.inPool.put(c.in)
 		c.in = nil
 	}
-	c.releaseReserved()
+	if c.reserved > 0 { // the packet will never be handled
+		c.s.lanes[c.s.packetLane(c.reserved)].reverse(c.s.now(), c.s.stalls.wait)
+		c.releaseReserved()
+	}
+}
+
+// noteUnreserved tells the scanner whether closing the connection would free much memory, although
+// it has no reservation. It must be called after compactInput.
+func (c *conn) noteUnreserved() {
+	holds := noLane
+	if c.in != nil && c.in.w >= largeRead {
+		holds = unreserved
+	}
+	if c.reserved == 0 && laneID(c.holds.Load()) != holds {
+		c.holds.Store(uint32(holds))
+	}
 }
 
 func (c *conn) releaseReserved() {
-	if size := c.reserved; size > 0 {
-		c.reserved = 0
-		c.s.lanes[packetLane(size)].leave(size)
-	}
+	size := c.reserved
+	c.reserved = 0
+	c.s.lanes[c.s.packetLane(size)].leave(size)
 }
 
 // HasRoomFor reports whether the budget for output allows queuing a payload for one more client.
@@ -64,7 +105,11 @@ func (s *Server) HasRoomFor(payload []byte, canWait bool) bool {
 	if !canWait || len(payload) <= smallPacket {
 		limit *= 3
 	}
-	return len(payload) <= CopiedPayload || s.outPool.held.Load() <= limit || s.outPool.refersTo(payload)
+	hasRoom := len(payload) <= CopiedPayload || s.outPool.held.Load() <= limit || s.outPool.refersTo(payload)
+	if !hasRoom && !canWait {
+		s.outputDeniedAt.Store(s.now())
+	}
+	return hasRoom
 }
 
 // pause returns how long a reader has to wait after it has read n bytes. While memory is short, all

@@ -115,6 +115,7 @@ type Options struct {
 	// tick is the scanner's interval [an eighth of the shortest timeout, from 10 ms to 250 ms].
 	tick  time.Duration
 	quiet time.Duration // idle time before Client.Quiet is called [5 s]
+	stall time.Duration // silence in a packet that is tolerated while others wait [5 s]
 	loops int           // number of event loops [cores.Loops, at most maxLoops]
 }
 
@@ -196,6 +197,7 @@ func (o *Options) withDefaults() Options {
 	shortest := min(d.ConnectTimeout, d.PacketTimeout, d.WriteTimeout, d.CloseTimeout)
 	orInt(&d.tick, min(max(shortest/8, 10*time.Millisecond), syncutil.BaseInterval))
 	orInt(&d.quiet, 5*time.Second)
+	orInt(&d.stall, 5*time.Second)
 	orInt(&d.loops, min(cores.Loops(), maxLoops))
 	if d.Batcher == nil {
 		d.Batcher = noBatcher{}

@@ -199,6 +199,19 @@ func limitUnsentFD(fd, bytes int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
 }
 
+// hasInputFD reports whether the kernel holds input that has not been read.
+func hasInputFD(fd int) bool {
+	n, err := unix.IoctlGetUint32(fd, unix.SIOCINQ)
+	return err == nil && n > 0
+}
+
+// isDeliveringFD reports whether a TCP socket has both sent data and received an ACK within d. A
+// peer that does not read gets no data, and one that has vanished sends no ACKs.
+func isDeliveringFD(fd int, d time.Duration) bool {
+	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	return err == nil && time.Duration(max(info.Last_data_sent, info.Last_ack_recv))*time.Millisecond < d
+}
+
 // restrictFD limits the permissions of the file that binding a Unix socket will create.
 func restrictFD(fd int, mode fs.FileMode) { _ = unix.Fchmod(fd, uint32(mode)) }
 

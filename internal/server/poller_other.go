@@ -27,12 +27,14 @@ func (*poller) park(*pollEvents) int                              { return 0 }
 func (*poller) allowParking(bool)                                 {}
 func (*poller) dispatch(*pollEvents, int, func(*conn, readiness)) {}
 
-func duplicate(streamSocket) (int, error) { return -1, errors.ErrUnsupported }
-func readFD(int, []byte) (int, error)     { return 0, errors.ErrUnsupported }
-func writeFD(int, [][]byte) (int, error)  { return 0, errors.ErrUnsupported }
-func quickAckFD(int)                      {}
-func stopProbesFD(int)                    {}
-func limitUnsentFD(int, int)              {}
-func closeWriteFD(int)                    {}
-func discardUnsentFD(int)                 {}
-func restrictFD(int, fs.FileMode)         {}
+func duplicate(streamSocket) (int, error)    { return -1, errors.ErrUnsupported }
+func readFD(int, []byte) (int, error)        { return 0, errors.ErrUnsupported }
+func writeFD(int, [][]byte) (int, error)     { return 0, errors.ErrUnsupported }
+func hasInputFD(int) bool                    { return false }
+func isDeliveringFD(int, time.Duration) bool { return false }
+func quickAckFD(int)                         {}
+func stopProbesFD(int)                       {}
+func limitUnsentFD(int, int)                 {}
+func closeWriteFD(int)                       {}
+func discardUnsentFD(int)                    {}
+func restrictFD(int, fs.FileMode)            {}

@@ -9,10 +9,6 @@ import (
 const (
 	smallRead = 2 << 10  // initial size of the read buffer in bytes
 	largeRead = 32 << 10 // size of the read buffer for a busy connection
-	// aliveBytes is the minimum size of a read that resets the keep-alive timeout without
-	// completing a packet. This is needed because a client cannot send PINGREQ while it is sending
-	// a large packet over a slow link.
-	aliveBytes = 1000
 	// maxQuickAckRead is the size of the largest read that can trigger a quick TCP ACK.
 	maxQuickAckRead = 512
 )
@@ -110,17 +106,22 @@ func (c *conn) shrink() {
 // still owns the session. The check comes after the read, because the process may also be paused
 // during the read.
 func (c *conn) handleInput() bool {
-	before := c.lastPacketAt.Load()
+	before, began := c.lastPacketAt.Load(), c.s.now()
 	c.lastPacketAt.Store(0)
 	c.s.opts.Pulse.Wait()
 	wasSkipping := c.skip != nil // a skipped packet holds no memory, so any progress is enough
 	handled, ok := c.handlePackets()
 	c.setBatching(false)
 	c.s.stats.packetsIn.Add(uint64(handled))
-	if handled > 0 || c.lastRead >= aliveBytes || wasSkipping || before == 0 {
-		before = c.s.now()
+	now := c.s.now()
+	wasPaused := before == 0 || since(now, began) > 1
+	if handled > 0 || wasSkipping || wasPaused {
+		before = now
 	}
 	c.lastPacketAt.Store(before)
+	if handled > 0 && c.longestGap.Load() != 0 {
+		c.longestGap.Store(0)
+	}
 	return ok
 }
 
@@ -181,6 +182,7 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		c.releaseReserved()
 		c.shrink()
 	}
+	c.noteUnreserved()
 	if c.in != nil && c.in.w == len(c.in.mem) && c.wants == noLane && !c.mayGrowInput() {
 		return handled, c.wants != noLane
 	}

@@ -43,20 +43,25 @@ func (s *Server) scan() {
 		case <-s.stopScan:
 			return
 		}
-		now := s.clock.Add(1)
-		if ls := s.loops.Load(); ls != nil {
-			ls.handOverStuck()
+		s.tick()
+	}
+}
+
+// tick advances the clock, and checks every lane and every connection.
+func (s *Server) tick() {
+	now := s.clock.Add(1)
+	if ls := s.loops.Load(); ls != nil {
+		ls.handOverStuck()
+	}
+	s.tickLanes(now)
+	var batch [scanBatch]*conn
+	for i := 0; ; i += scanBatch {
+		n := s.batch(batch[:], i)
+		for _, c := range batch[:n] {
+			c.checkDeadlines(now)
 		}
-		s.tickLanes(now)
-		var batch [scanBatch]*conn
-		for i := 0; ; i += scanBatch {
-			n := s.batch(batch[:], i)
-			for _, c := range batch[:n] {
-				c.checkDeadlines(now)
-			}
-			if n < scanBatch {
-				break
-			}
+		if n < scanBatch {
+			return
 		}
 	}
 }
@@ -86,14 +91,22 @@ func (c *conn) checkDeadlines(now uint32) {
 		c.kill("closed before all output was written", true)
 		return
 	}
-	if p := c.outputSince.Load(); p != 0 && since(now, p) > t.write && since(now, c.sock.wrote.Load()) > t.write {
+	blocked := int32(0)
+	if p := c.outputSince.Load(); p != 0 {
+		blocked = min(since(now, p), since(now, c.sock.wrote.Load()))
+	}
+	if blocked > t.write {
 		c.s.stats.slow.Add(1)
 		c.disconnect(&mqtt.Error{
 			Reason: "the client is not reading", LogFields: []any{"waited", c.s.opts.WriteTimeout, "hint", hintSlowClient},
 		}, true)
 		return
 	}
-	if !c.opened.Load() || c.stop.Load() {
+	if !c.opened.Load() {
+		c.checkHandshake(now)
+		return
+	}
+	if c.stop.Load() || c.checkUnreadOutput(now, blocked) {
 		return
 	}
 	c.pingIfIdle(now)
@@ -106,13 +119,23 @@ func (c *conn) checkDeadlines(now uint32) {
 		c.kill("write failed", true)
 		return
 	}
-	if p := c.partialAt.Load(); p != 0 && since(now, p) > t.packet {
-		c.s.stats.timeouts.Add(1)
-		c.disconnect(&mqtt.Error{Reason: "timed out waiting for the rest of a packet", LogFields: []any{"waited", c.s.opts.PacketTimeout}},
-			false)
-		return
+
+	silent := idle
+	if p := c.partialAt.Load(); p != 0 {
+		// A client cannot send PINGREQ in the middle of a packet, so its progress counts instead.
+		silent = min(idle, since(now, c.progressAt.Load()))
+		if min(since(now, p), silent) > t.packet {
+			c.s.stats.timeouts.Add(1)
+			c.disconnect(&mqtt.Error{
+				Reason: "timed out waiting for the rest of a packet", LogFields: []any{"waited", c.s.opts.PacketTimeout},
+			}, false)
+			return
+		}
+		if c.checkUpload(now, silent) {
+			return
+		}
 	}
-	if k := c.keepAlive.Load(); k != 0 && idle > int32(k) {
+	if k := c.keepAlive.Load(); k != 0 && silent > int32(k) {
 		c.keepAliveExpired(active)
 	} else if idle == t.quiet {
 		c.callback(c.client.Quiet)

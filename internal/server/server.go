@@ -12,6 +12,7 @@
 //     at once (see admission.go).
 //   - Send never blocks. The output queued for each client is bounded, and so is the total. A
 //     client that stops reading, or does not finish a packet, is disconnected after a timeout.
+//     That timeout is short while others are waiting for its memory (see stall.go).
 //   - Handling a packet creates no timer and sets no deadline. A single scanner goroutine enforces
 //     all timeouts.
 package server
@@ -39,6 +40,7 @@ type Server struct {
 	log          *slog.Logger
 	throttledLog *throttle.Logger // rate-limited log for events that clients cause
 	limits       limits
+	stalls       stallLimits
 	inPool       pool                    // input buffers
 	outPool      pool                    // queued output
 	loops        atomic.Pointer[loops]   // nil if there are no event loops
@@ -53,6 +55,11 @@ type Server struct {
 		sync.Mutex
 		until time.Time // see pause
 	}
+
+	// See stall.go.
+	longestWait    [unreserved + 1]int32 // ticks, by laneID; only the scanner uses it
+	outputDeniedAt atomic.Uint32         // when a message was last dropped for Options.MaxQueued
+	delay          atomic.Pointer[delay]
 
 	mu          sync.Mutex // guards the following fields; acquired with no other lock held
 	listeners   []*listener
@@ -86,6 +93,7 @@ func New(o Options) (*Server, error) {
 		close:   int32(s.ticks(s.opts.CloseTimeout)),
 		ping:    int32(s.ticks(s.opts.WebSocketPing)),
 	}
+	s.stalls = s.stallLimits()
 	s.quic = quic.Budget{
 		MaxConns: int64(s.opts.MaxQUIC), MaxHandshakes: int64(s.opts.MaxHandshakes+1) / 2, MaxWindows: s.opts.MaxPartial / 2,
 		IsShort: s.isOutOfMemory,

@@ -28,6 +28,7 @@ type sock struct {
 	fd        int32         // descriptor of an attached socket
 	users     atomic.Int32  // number of system calls that are using fd, plus closedFlag
 	wrote     atomic.Uint32 // tick at which a write last made progress
+	received  atomic.Uint32 // bytes read after the PROXY header; wraps around
 }
 
 // streamSocket is a *net.TCPConn or a *net.UnixConn.
@@ -49,11 +50,15 @@ func (s *sock) Read(b []byte) (int, error) {
 	switch {
 	case n > 0:
 	case s.isAttached():
-		return s.readAttached(b)
+		n, err = s.readAttached(b)
 	default:
 		n, err = s.nc.Read(b)
 	}
-	if n == 0 || s.c.opened.Load() {
+	if n == 0 {
+		return 0, err
+	}
+	s.c.noteInput(n)
+	if s.c.opened.Load() {
 		return n, err
 	}
 	s.handshake.record(b[:n])

@@ -154,3 +154,19 @@ func TestDataAfterUrgentByte(t *testing.T) {
 	close(release)
 	expect(t, c, bytes.Repeat(pingresp, 2))
 }
+
+// The kernel shows whether a peer takes output, and whether it has sent input that nobody has read.
+func TestKernelReportsProgress(t *testing.T) {
+	h := start(t, Options{}, nil)
+	client, r := h.connect()
+	isDelivering := func(within time.Duration) (yes bool) {
+		r.conn.(*conn).sock.control(func(fd int) { yes = isDeliveringFD(fd, within) })
+		return yes
+	}
+	if hasUnreadInput(client) || !isDelivering(time.Hour) {
+		t.Error("the CONNACK has not been delivered and read")
+	}
+	r.conn.SendPublish(nil, make([]byte, 16<<20))
+	testutil.Eventually(t, "the client has input", func() bool { return hasUnreadInput(client) })
+	testutil.Eventually(t, "the delivery stops", func() bool { return !isDelivering(20 * time.Millisecond) })
+}

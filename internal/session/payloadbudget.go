@@ -1,7 +1,9 @@
 package session
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -23,8 +25,10 @@ type payloadBudget struct {
 	mu      sync.Mutex // a leaf lock, taken after link.mu
 	used    int64
 	held    map[store.Position]*heldPayload
-	waiting []*link // in order of arrival
+	waiting []*link // in order of arrival, except for reverse
 	needs   map[*link]int64
+
+	reversedAt time.Time // see reverse
 }
 
 type heldPayload struct {
@@ -68,6 +72,26 @@ func (b *payloadBudget) isWaiting(c *link) bool {
 	defer b.mu.Unlock()
 	_, waits := b.needs[c]
 	return waits
+}
+
+// hasWaiterBesides reports whether a connected client other than c is waiting for room.
+func (b *payloadBudget) hasWaiterBesides(c *link) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.waiting, func(w *link) bool { return w != c && w.isLive() })
+}
+
+// reverse turns the queue around, because a client has gone without reading its payloads. Those
+// that have waited as long may not be reading either, and each would hold the budget until its own
+// timeout. Serving both ends lets a newcomer pass them all, and does not starve the oldest.
+// Clients that go within a second count as one, or their reversals would cancel out.
+func (b *payloadBudget) reverse() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if time.Since(b.reversedAt) > time.Second {
+		b.reversedAt = time.Now()
+		slices.Reverse(b.waiting)
+	}
 }
 
 func (b *payloadBudget) waitLocked(c *link, size int64) {

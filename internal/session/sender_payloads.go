@@ -35,7 +35,18 @@ func (out *sender) releasePayloadsLocked() {
 	if len(held) == 0 || (!out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full())) {
 		return
 	}
+	if out.hasEnded() && out.conn.Full() {
+		out.env.payloads.reverse()
+	}
 	out.env.payloads.release(held)
 	*out.payloads.edit() = nil
 	out.env.wakePayloadWaiters()
+}
+
+// DelaysOthers reports whether another client is waiting for the payload budget, of which this
+// client holds a part. The server then gives it less time to read.
+func (c *Client) DelaysOthers() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.out.payloads.get()) > 0 && c.env.payloads.hasWaiterBesides(&c.link)
 }
