@@ -3,8 +3,10 @@ package api
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -24,6 +26,11 @@ const (
 	smallBody  = 64 << 10
 	bodyBudget = 8 << 20 // total bytes of larger bodies in flight
 	bodyWait   = 700 * time.Millisecond
+
+	// While other requests wait for bodyBudget, an upload loses its share unless it has sent
+	// bodyProgress bytes within bodyStall. MQTT clients have the same rule; see server/stall.go.
+	bodyStall    = 5 * time.Second
+	bodyProgress = 256
 )
 
 func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
@@ -87,12 +94,15 @@ func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit
 		}
 		wait, cancel := context.WithTimeout(r.Context(), bodyWait)
 		defer cancel()
-		if api.bodies.Acquire(wait, size) != nil {
+		api.bodyWaiters.Add(1)
+		err = api.bodies.Acquire(wait, size)
+		api.bodyWaiters.Add(-1)
+		if err != nil {
 			return nil, release, busy(w, "too many large requests at once")
 		}
 		release = func() { api.bodies.Release(size) }
 		buf := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
-		_, err = buf.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody))
+		err = api.readUnlessStalled(w, buf, io.LimitReader(r.Body, maxBody-smallBody))
 		body = buf.Bytes()
 	}
 	switch {
@@ -102,6 +112,48 @@ func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit
 		problem = tooLarge(limit.hint)
 	}
 	return body, release, problem
+}
+
+// readUnlessStalled reads the rest of a body that has a share of bodyBudget.
+func (api *API) readUnlessStalled(w http.ResponseWriter, buf *bytes.Buffer, body io.Reader) error {
+	var received byteCounter
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, err = buf.ReadFrom(io.TeeReader(body, &received))
+	}()
+
+	// Counting ticks leaves out the time in which the process was paused.
+	const interval = bodyWait / 3
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for before, silent := int64(0), time.Duration(0); ; {
+		select {
+		case <-done:
+			return err
+		case <-ticker.C:
+			silent += interval
+		}
+		if now := received.Load(); now-before >= bodyProgress {
+			before, silent = now, 0
+		}
+		if silent > bodyStall && api.bodyWaiters.Load() > 0 {
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // or readTimeout ends it
+			<-done
+			return errBodyStalled
+		}
+	}
+}
+
+var errBodyStalled = errors.New("the upload stalled while other requests were waiting")
+
+type byteCounter struct{ atomic.Int64 }
+
+// Write implements io.Writer.
+func (c *byteCounter) Write(b []byte) (int, error) {
+	c.Add(int64(len(b)))
+	return len(b), nil
 }
 
 func busy(w http.ResponseWriter, title string) *Fault {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -26,6 +27,8 @@ type API struct {
 	huma   huma.API
 	mux    *http.ServeMux
 	bodies *semaphore.Weighted // see limitBody
+	// bodyWaiters counts the requests that are acquiring bodies.
+	bodyWaiters atomic.Int32
 	// rate limited, because pages poll for payloads every few seconds
 	throttledLog *throttle.Logger
 
