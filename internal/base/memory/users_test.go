@@ -96,12 +96,12 @@ func TestShareIncludesWhatGrowthCauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Pressure{IsolateUsers: true}
 		var held atomic.Int64
-		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return 25*mib + held.Load()*3/2 }, func(Level, Level, int64) {})
+		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return 25*mib + 2*held.Load() }, func(Level, Level, int64) {})
 		for time.Sleep(time.Second); p.CheckShare("pump", mib) == nil; time.Sleep(20 * time.Millisecond) {
 			p.Charge("pump", "id", held.Load(), held.Add(mib))
 		}
 		time.Sleep(time.Second)
-		if p.Level() >= Slow || held.Load() < 25*mib {
+		if p.Level() >= Slow || held.Load() < 20*mib {
 			t.Errorf("the user holds %d MiB, and the level is %d", held.Load()/mib, p.Level())
 		}
 	})

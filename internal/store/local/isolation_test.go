@@ -319,16 +319,20 @@ func TestSmallUserDoesNotWaitForCensus(t *testing.T) {
 		d.Start(store.Events{Readers: func() []store.Reader {
 			if strings.Contains(string(debug.Stack()), "renewCensus") {
 				isBlocked.Store(true)
-				<-resume
+				select {
+				case <-resume:
+				case <-time.After(time.Hour):
+					d.Error("a write has waited for the census")
+				}
 			}
 			return nil
 		}})
 
 		m := messageOf("meter")
 		m.Payload = m.Payload[:1]
-		for range 100 {
+		for i := 0; i < 100 && !d.T.Failed(); i++ {
 			d.expectAccepted(&store.Message{Topic: "operator", QoS: 1, Payload: noise()[:32<<10]}, 1)
-			d.expectAccepted(m, 1) // a wait would never end
+			d.expectAccepted(m, 1)
 		}
 		m.Payload = noise()[:1000]
 		for !isBlocked.Load() { // it asks for the next census before it has used up its allowance
