@@ -206,7 +206,7 @@ func localOptions(n *Node) local.Options {
 		MaxIndexBytes:  maxIndexBytes(c),
 		LendBytes:      store.MaxLentPayload,
 
-		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
+		RecentBytes: budget.Recent, ViewBytes: budget.View, SurveyBytes: budget.Survey, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
 
 		IsolateUsers:     c.Quotas.IsolateUsers,
 		MaxRetained:      int64(c.Meta.MaxRetained),

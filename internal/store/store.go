@@ -358,7 +358,8 @@ type Events struct {
 	// cursor that is out of date.
 	QueueLimits func() func(*Session) int
 	// Dropped is called when the embedded store has deleted n messages that matched a session or
-	// group and had not reached it.
+	// group and had not reached it. If one deletion affects very many MQTT clients, an empty
+	// recipient stands for some of them.
 	Dropped func(recipient string, n int64, cause DropCause)
 	// MissedRetained returns a function for a recipient, or nil. The embedded store calls it with
 	// the topic of each such message that has the RETAIN flag, before it deletes the message. The

@@ -45,6 +45,7 @@ type Budget struct {
 	// The embedded store.
 	Recent      int64 // the cache of the newest messages
 	View        int64 // Pebble's memtables and block cache
+	Survey      int64 // the readers whose pending messages one scan of the log finds
 	MemoryStore int64 // the whole log, if there is no disk
 
 	// The store on RocketMQ.
@@ -73,7 +74,7 @@ func Divide(limit int64) Budget {
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
 		History: int(heap / (64 << 10)),
 
-		Recent: share(32, 1, 16), View: share(16, 3, 12), MemoryStore: share(3, 8, 256),
+		Recent: share(32, 1, 16), View: share(16, 3, 12), Survey: share(32, 1, 32), MemoryStore: share(3, 8, 256),
 
 		Pending: share(24, 4, 64), PendingChanges: share(24, 4, 64), Tails: share(32, 1, 64), Pulls: share(32, 1, 32),
 		SessionView: share(10, 3, 96), RetainedView: share(24, 3, 64), SessionWorkers: int(min(max(heap/(768<<10), 128), 1<<15)),

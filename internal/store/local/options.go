@@ -34,6 +34,9 @@ type Options struct {
 	RecentBytes int64
 	// ViewBytes is the memory for the view's memtables and block cache. The default is 12 MiB.
 	ViewBytes int64
+	// SurveyBytes is the memory for the readers whose pending messages one scan of the log finds.
+	// More readers take several scans. The default is 32 MiB.
+	SurveyBytes int64
 	// IndexMemoryBytes sets index.Options.MemtableBytes.
 	IndexMemoryBytes int64
 	// Pressure shrinks the cache of the newest messages. It may be nil.
@@ -133,6 +136,7 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.MaxRecord, 257<<20)
 	setDefault(&o.RecentBytes, 16<<20)
 	setDefault(&o.ViewBytes, 12<<20)
+	setDefault(&o.SurveyBytes, 32<<20)
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
 	if (o.SegmentSize != 0 && o.SegmentSize < 4096) || o.SegmentSize > maxSegmentSize {

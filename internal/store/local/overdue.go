@@ -136,8 +136,9 @@ func (r *reclaimer) dropPending(reason string, need, before int64, segs segments
 		k.count--
 		return nil
 	}, r.kept.skipDamaged)
-	var lost []store.Backlog
-	found := &survey{end: end, deleting: true, each: func(b store.Backlog) { lost = append(lost, b) }}
+	var lost dropTally
+	found := &survey{end: end, deleting: true, countsUnread: true}
+	found.each = func(b store.Backlog) { lost.add(r.surveyor, b, store.DropNoSpace) }
 	var l *recordList
 	all := r.log.allSegments()
 	switch {
@@ -157,9 +158,7 @@ func (r *reclaimer) dropPending(reason string, need, before int64, segs segments
 	if l.count > 0 {
 		r.limitedLog.Warn("pending messages were deleted", "messages", l.count, "total", r.stats.lost.Add(l.count), "reason", reason)
 	}
-	for _, b := range lost {
-		r.surveyor.reportDropped(b, store.DropNoSpace)
-	}
+	lost.report(r.surveyor)
 	if !anyKept {
 		return freed, r.dropOldest(found, l, l.count == 0)
 	}

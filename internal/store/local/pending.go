@@ -31,6 +31,28 @@ type holder struct {
 	first, last int64 // the offsets of the first and the last message found, or 0
 }
 
+// The approximate sizes in bytes of the parts of a pendingSet, without their strings.
+const (
+	holderSize    = 192
+	claimSize     = 96
+	conditionSize = 256 // what claim.wants refers to
+	inflightSize  = 96
+	interestSize  = 256 // with its entry in the trie, and in a query of the topic index
+	wildcardSize  = 192 // in addition, for the nodes of the trie
+)
+
+// size returns the approximate memory of h.
+func (h *holder) size() int64 {
+	n := holderSize + len(h.Recipient) + inflightSize*len(h.inflight)
+	for _, c := range h.claims {
+		n += claimSize + len(c.filter)
+		if c.wants != nil {
+			n += conditionSize
+		}
+	}
+	return int64(n)
+}
+
 func (h *holder) isAtLimit() bool { return h.limit > 0 && h.queued == h.limit }
 
 // take counts a message for h, and reports whether it had not been counted yet.
@@ -70,6 +92,7 @@ type interest struct {
 	kinds                [3]int
 	begun                int   // the number of others whose offset has been reached
 	messages, totalBytes int64 // the messages since the first of them was reached
+	lastCounted          int64 // the offset of the last message that was passed to count
 	lastSkipped          int64 // the offset of the last message that was skipped for its expiry
 }
 
@@ -92,6 +115,7 @@ func (in *interest) add(c *claim) {
 
 // count counts a message for the claims that want it, and reports whether there are any.
 func (in *interest) count(h *header, rec *store.Record) (pending bool) {
+	in.lastCounted = h.offset
 	forOthers := in.countForOthers(h)
 	forChecked := in.countForChecked(h, rec)
 	return forOthers || forChecked
@@ -162,7 +186,7 @@ type pendingSet struct {
 	filters   *topic.Trie[*interest]
 	p2p       map[string]*interest // by recipient
 	inflight  map[int64][]*holder
-	size      int // the number of claims and in-flight messages
+	size      int64 // the approximate memory in bytes, or 0 if the set is empty
 	sorted    bool
 	found     []*interest  // scratch buffer for count
 	rec       store.Record // likewise
@@ -175,24 +199,28 @@ func newPendingSet(end int64) *pendingSet {
 }
 
 func (set *pendingSet) add(h *holder) {
-	before := set.size
+	isNeeded := len(h.claims) > 0
 	for i := range h.claims {
-		set.size++
 		set.interestIn(&h.claims[i]).add(&h.claims[i])
 	}
 	for _, p := range h.inflight {
 		if p.Offset < set.end {
-			set.size++
+			isNeeded = true
 			set.inflight[p.Offset] = append(set.inflight[p.Offset], h)
 		}
 	}
-	if set.size > before {
+	if isNeeded {
+		set.size += h.size()
 		set.holders = append(set.holders, h)
 	}
 }
 
 func (set *pendingSet) interestIn(c *claim) (in *interest) {
 	create := func(filter string) *interest {
+		set.size += interestSize
+		if topic.HasWildcard(filter) { // the trie copies such a filter
+			set.size += wildcardSize + int64(len(filter))
+		}
 		set.interests = append(set.interests, &interest{filter: filter, from: c.from})
 		return set.interests[len(set.interests)-1]
 	}
@@ -296,9 +324,11 @@ func messageExpires(h *header, body []byte) int64 {
 }
 
 // candidates returns offset ranges that cover all pending records of a list. For a segment it uses
-// the topic index, unless the set is so large that reading the whole segment is cheaper.
+// the topic index, unless the set is so large that reading the whole segment is cheaper. However
+// many sets a survey needs, a segment therefore costs no more than one lookup for each claim.
 func (set *pendingSet) candidates(x *index.Index, l *recordList) (all []index.Range) {
-	const recordsPerLookup = 16
+	// A lookup costs as much as matching this many records, or as reading this many bytes.
+	const recordsPerLookup, bytesPerLookup = 16, 8 << 10
 	whole := l.offsets
 	if l.isKept {
 		return []index.Range{whole}
@@ -316,7 +346,7 @@ func (set *pendingSet) candidates(x *index.Index, l *recordList) (all []index.Ra
 			all = append(all, index.Range{From: offset, To: offset + 1})
 		}
 	}
-	if int64(len(query.Filters)+len(all))*recordsPerLookup > whole.To-whole.From {
+	if int64(len(query.Filters)+len(all)) > (whole.To-whole.From)/recordsPerLookup+l.size/bytesPerLookup {
 		return []index.Range{whole}
 	}
 

@@ -14,7 +14,7 @@ import (
 // space. last is a survey of the whole store. It deletes all of it, because each attempt needs two
 // such surveys.
 func (r *reclaimer) dropRemoved(last *survey, e space.Effort) (freed bool, err error) {
-	if len(last.removed) == 0 || !r.canReportDrops() {
+	if !last.hasRemoved || !r.canReportDrops() {
 		return false, nil
 	}
 	found, err := r.surveyWith(&survey{omitsRemoved: true}, r.log.droppable(), true)

@@ -25,6 +25,9 @@ import (
 // The view lags slightly, so a survey may treat a message as pending when it no longer is. It never
 // misses a pending message. A survey that omits the oldest messages applies a queue limit too late,
 // and the next complete one corrects that.
+//
+// The stored sessions need not fit into memory. A survey collects readers up to surveyor.maxBytes,
+// scans the records for them, and continues with the next readers.
 type survey struct {
 	kept, segments []*recordList // in the order of their offsets
 	end            int64         // the offset after the last list
@@ -36,31 +39,30 @@ type survey struct {
 	deadline     time.Time       // if set, the records that are unread by then are ignored
 	deleting     bool            // the pending messages are about to be deleted too
 	omitsRemoved bool            // see dropRemoved
+	countsUnread bool            // countUnread may be called afterwards
 
-	lowest  int64   // the lowest offset that any session or group has in flight or has yet to read
-	largest ranking // the largest backlogs
-	// the readers that have reached their queue limit, and those that may have expired messages
-	overLimit, withExpired []*holder
-	removed                []*holder // the consumers that are no longer configured
+	lowest     int64   // the lowest offset that any session or group has in flight or has yet to read
+	largest    ranking // the largest backlogs
+	hasRemoved bool    // some consumers are no longer configured
 	// unconfirmed is an upper bound on the size of the messages that may already have been
 	// acknowledged, without that being recorded.
 	unconfirmed int64
 
-	s      *surveyor
-	now    int64
-	set    *pendingSet
-	newest int64 // the highest offset at which the backlog of a connected reader begins
+	s       *surveyor
+	now     int64
+	limitOf func(*store.Session) int // see store.Events.QueueLimits
+	unread  unreadReaders
+	dropped dropTally // only while deleting
+	set     *pendingSet
+	newest  int64 // the highest offset at which the backlog of a connected reader begins
 }
-
-// maxPendingSetSize bounds the memory of a survey. Whenever this many filters and offsets have been
-// collected, the records are scanned and collection starts over.
-const maxPendingSetSize = 100_000
 
 // surveyor holds the sources from which a survey learns about the readers and their messages.
 type surveyor struct {
 	view      *sessionView
 	topics    *topicIndexes
 	now       func() int64
+	maxBytes  int64                         // Options.SurveyBytes
 	events    atomic.Pointer[store.Events]  // nil before Start
 	importing atomic.Pointer[runningImport] // nil unless an import is running
 }
@@ -68,16 +70,28 @@ type surveyor struct {
 // run marks the pending records in the lists of v, and fills in its results.
 func (s *surveyor) run(v *survey) error {
 	v.s, v.now, v.lowest, v.set = s, s.now(), math.MaxInt64, newPendingSet(v.end)
-	if err := v.addAll(cmp.Or(s.events.Load(), &store.Events{})); err != nil {
+	v.limitOf = func(*store.Session) int { return 0 }
+	if events := s.events.Load(); events != nil && events.QueueLimits != nil {
+		v.limitOf = events.QueueLimits()
+	}
+	err := v.eachReader(v.add)
+	if err == nil {
+		err = v.scan()
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", errPendingScan, err)
 	}
 	return nil
 }
 
-func (v *survey) addAll(events *store.Events) error {
-	limitOf := func(*store.Session) int { return 0 }
-	if events.QueueLimits != nil {
-		limitOf = events.QueueLimits()
+// eachReader calls f for every session and group.
+func (v *survey) eachReader(f func(*holder) error) error {
+	events := cmp.Or(v.s.events.Load(), &store.Events{})
+	visit := func(h *holder) error {
+		if err := narrowGroup(h, events); err != nil {
+			return err
+		}
+		return f(h)
 	}
 	connected := v.connectedReaders(events)
 	take := func(who store.Backlog) *holder {
@@ -99,23 +113,20 @@ func (v *survey) addAll(events *store.Events) error {
 		}
 		h.connected, h.inflight = true, append(h.inflight, g.Outstanding...)
 		v.subscribe(h, offsetIn(g.Cursor, 0), nil, filter)
-		if err := v.add(h, events); err != nil {
+		if err := visit(h); err != nil {
 			return err
 		}
 	}
 	err = view.EachSession(snap, func(sess *store.Session) error {
 		h := take(store.Backlog{Recipient: sess.Client})
-		h.limit = int64(limitOf(sess))
+		h.limit = int64(v.limitOf(sess))
 		v.describeSession(h, sess, events)
-		return v.add(h, events)
+		return visit(h)
 	})
-	for _, h := range connected {
-		err = cmp.Or(err, v.add(h, events))
+	for who := range connected {
+		err = cmp.Or(err, visit(take(who)))
 	}
-	if err != nil {
-		return err
-	}
-	return v.scan()
+	return err
 }
 
 // connectedReaders returns the readers that the view does not describe completely. The keys are
@@ -156,7 +167,7 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 	cursor := offsetIn(sess.Cursor, 0)
 	h.connected, h.started = h.connected || sess.Connected, offsetIn(sess.ValidSent2(), -1)
 	if at := sess.RemovedAt(); at != 0 {
-		v.removed = append(v.removed, h)
+		v.hasRemoved = true
 		if v.omitsRemoved {
 			h.until = at
 		}
@@ -189,17 +200,20 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 	}
 }
 
-// add includes a reader in the next scan.
-func (v *survey) add(h *holder, events *store.Events) error {
-	if h.IsGroup && len(h.claims) > 0 && events.NarrowGroup != nil {
-		wants, err := events.NarrowGroup(h.Recipient)
-		if err != nil {
-			return err
-		}
-		for i := range h.claims {
-			h.claims[i].wants = wants
-		}
+// narrowGroup restricts the claims of a group to the messages that one of its members may read.
+func narrowGroup(h *holder, events *store.Events) error {
+	if !h.IsGroup || len(h.claims) == 0 || events.NarrowGroup == nil {
+		return nil
 	}
+	wants, err := events.NarrowGroup(h.Recipient)
+	for i := range h.claims {
+		h.claims[i].wants = wants
+	}
+	return err
+}
+
+// add includes a reader in the next scan.
+func (v *survey) add(h *holder) error {
 	if v.deleting {
 		h.missed = v.s.missedRetainedOf(h)
 	}
@@ -209,7 +223,7 @@ func (v *survey) add(h *holder, events *store.Events) error {
 		}
 	}
 	v.set.add(h)
-	if v.set.size <= maxPendingSetSize {
+	if v.set.size <= v.s.maxBytes {
 		return nil
 	}
 	return v.scan()
@@ -230,8 +244,8 @@ func (v *survey) scan() error {
 		}
 	}
 	for _, h := range set.holders {
-		if slices.ContainsFunc(h.claims, func(c claim) bool { return c.interest.lastSkipped >= max(c.from, 1) }) {
-			v.withExpired = append(v.withExpired, h)
+		if err := v.noteUnread(h); err != nil {
+			return err
 		}
 	}
 	for _, h := range set.finish() {
@@ -241,9 +255,6 @@ func (v *survey) scan() error {
 		}
 		if h.connected {
 			v.newest = max(v.newest, h.first)
-		}
-		if h.isAtLimit() {
-			v.overLimit = append(v.overLimit, h)
 		}
 	}
 	return nil

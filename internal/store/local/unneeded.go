@@ -144,7 +144,7 @@ func (r *reclaimer) surveySegments(segs segments, withKept bool) (*survey, error
 }
 
 func (r *reclaimer) surveyWith(found *survey, segs segments, withKept bool) (_ *survey, err error) {
-	found.end = r.kept.Load().first
+	found.end, found.countsUnread = r.kept.Load().first, true
 	if withKept {
 		found.kept, err = r.kept.lists()
 		if err != nil {
