@@ -12,12 +12,15 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
-// Read reads a file, and fails if it is larger than maxBytes. A permission error includes the
-// command that fixes it.
+// ErrTooLarge is part of the error for a file that is larger than its limit.
+var ErrTooLarge = errors.New("file is larger than the limit")
+
+// Read reads a file. It fails with ErrTooLarge if the file is larger than maxBytes, without reading
+// it if its size is known. A permission error includes the command that fixes it.
 func Read(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrPermission) {
@@ -27,19 +30,44 @@ func Read(path string, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // the file is only read
-	// Unlike io.ReadAll, a Buffer copies nothing after it has reached the end of the file, so the
-	// result is as recent as possible. Package filewatch needs that for files that keep growing.
-	var b bytes.Buffer
-	if info, err := f.Stat(); err == nil {
-		b.Grow(int(min(info.Size(), maxBytes)) + bytes.MinRead)
+
+	var size int64 // a pipe or a device has none
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		size = info.Size()
 	}
-	if _, err := b.ReadFrom(io.LimitReader(f, maxBytes+1)); err != nil {
+	var b []byte
+	if size <= maxBytes {
+		b, err = readUpTo(f, size, maxBytes+1)
+	}
+	switch {
+	case err != nil:
 		return nil, err
+	case max(size, int64(len(b))) > maxBytes:
+		return nil, fmt.Errorf("%s: %w of %d bytes", path, ErrTooLarge, maxBytes)
 	}
-	if int64(b.Len()) > maxBytes {
-		return nil, fmt.Errorf("%s: file is larger than the limit of %d bytes", path, maxBytes)
+	return b, nil
+}
+
+// readUpTo reads at most limit bytes from r, which probably has the expected size.
+//
+// Unlike io.ReadAll, it copies nothing after it has reached the end, so the result is as recent as
+// possible. Package filewatch needs that for files that keep growing.
+func readUpTo(r io.Reader, expected, limit int64) ([]byte, error) {
+	const spare = 4 << 10 // for the lines that are appended during the read
+	b := make([]byte, 0, min(expected+spare, limit))
+	for int64(len(b)) < limit {
+		if size := int64(len(b)); len(b) == cap(b) {
+			b = append(make([]byte, 0, min(size+size/2, limit)), b...)
+		}
+		n, err := r.Read(b[len(b):cap(b)])
+		b = b[:len(b)+n]
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
 	}
-	return b.Bytes(), nil
+	return b, nil
 }
 
 // permissionHint returns a shell command that the operator can run to give this process read access
@@ -130,13 +158,21 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(b)%2 != 0 {
 		return nil, errNoText
 	}
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
+	unit := func(i int) rune { return rune(order.Uint16(b[i:])) }
+	var text []byte
+	for i := 0; i < len(b); i += 2 {
+		r := unit(i)
+		if utf16.IsSurrogate(r) && i+2 < len(b) {
+			i += 2
+			r = utf16.DecodeRune(r, unit(i))
+		}
+		if r == 0 || r == utf8.RuneError || utf16.IsSurrogate(r) {
+			return nil, errNoText
+		}
+		if text == nil { // not earlier, because a damaged file often has only zeros
+			text = make([]byte, 0, len(b)/2)
+		}
+		text = utf8.AppendRune(text, r)
 	}
-	s := string(utf16.Decode(units))
-	if strings.ContainsAny(s, "\x00\uFFFD") {
-		return nil, errNoText
-	}
-	return []byte(s), nil
+	return text, nil
 }
