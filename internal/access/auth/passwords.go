@@ -24,16 +24,23 @@ type Passwords struct {
 	scram []*user // the users that have a SCRAM hash
 }
 
-// user is one line of the file.
+// user is one line of the file. It does not hold the parsed hash, which would double its size, and
+// it never refers to the whole file, because it can outlive many versions of that.
 type user struct {
 	name string
 	text string // the rest of the line
-	hash *hash
 	// the only client ID that the user may use, or "" for any; see clientIDOption
 	clientID string
 	// set when a reload removes the user or changes the hash
 	removed      atomic.Bool
 	lastVerified atomic.Pointer[[sha256.Size]byte] // keyed digest of the last correct password
+}
+
+// hash parses the user's hash, which is known to be valid.
+func (u *user) hash() *hash {
+	text, _, _ := cutClientID(u.text)
+	h, _ := parseFileHash(text)
+	return h
 }
 
 // ParsePasswords parses a password file. The error is a *LineError for the first invalid line.
@@ -52,37 +59,56 @@ const maxLineErrors = 10
 // of them. It leaves out every user who is named on an invalid line or on two lines, because it is
 // unknown which password was meant.
 func SalvagePasswords(b []byte) (p *Passwords, invalid []*LineError) {
-	p = &Passwords{users: map[string]*user{}}
-	excluded, number := map[string]bool{}, 0
-	for line := range strings.Lines(string(b)) {
+	return salvagePasswords(b, nil)
+}
+
+// Salvage is like SalvagePasswords, for the next version of f. The result shares the unchanged
+// users with f, so that the two versions need little more memory than one.
+func (f *PasswordFile) Salvage(b []byte) (p *Passwords, invalid []*LineError) {
+	return salvagePasswords(b, f.current.Load().users)
+}
+
+func salvagePasswords(b []byte, known map[string]*user) (p *Passwords, invalid []*LineError) {
+	p = &Passwords{users: make(map[string]*user, len(known)), all: make([]*user, 0, len(known))}
+	number := 0
+	for line := range bytes.Lines(b) {
 		number++
-		u, err := parseUser(line)
+		u, err := parseUser(line, known)
 		if u != nil && p.users[u.name] != nil {
 			err = errors.New("the user already appears on an earlier line: delete one of the two")
 		}
-		name, _, named := strings.Cut(line, ":")
 		switch {
-		case err != nil:
-			if named {
-				excluded[strings.TrimSpace(name)] = true
-			}
-			if len(invalid) < maxLineErrors {
-				invalid = append(invalid, &LineError{number, err})
-			}
-		case u != nil:
+		case err != nil && len(invalid) < maxLineErrors:
+			invalid = append(invalid, &LineError{number, err})
+		case err == nil && u != nil:
 			p.users[u.name], p.all = u, append(p.all, u)
 		}
 	}
-	p.all = slices.DeleteFunc(p.all, func(u *user) bool { return excluded[u.name] })
-	for name := range excluded {
-		delete(p.users, name)
+	if len(invalid) > 0 {
+		p.removeAmbiguous(b)
 	}
 	for _, u := range p.all {
-		if u.hash.kind == scramHash {
+		if strings.HasPrefix(u.text, ScramSHA256+"$") {
 			p.scram = append(p.scram, u)
 		}
 	}
 	return p, invalid
+}
+
+// removeAmbiguous removes the users who are named on several lines of the file, valid or not.
+func (p *Passwords) removeAmbiguous(b []byte) {
+	seen := map[*user]bool{}
+	for line := range bytes.Lines(b) {
+		name, _, named := bytes.Cut(line, []byte(":"))
+		switch u := p.users[string(bytes.TrimSpace(name))]; {
+		case u == nil || !named:
+		case seen[u]:
+			delete(p.users, u.name)
+		default:
+			seen[u] = true
+		}
+	}
+	p.all = slices.DeleteFunc(p.all, func(u *user) bool { return p.users[u.name] == nil })
 }
 
 // LineError is an error on a specific line of a file.
@@ -99,25 +125,31 @@ func (e *LineError) Unwrap() error { return e.Err }
 // Users returns the number of users.
 func (p *Passwords) Users() int { return len(p.all) }
 
-// parseUser parses one line. It returns nil for a comment or a blank line.
-func parseUser(line string) (*user, error) {
-	if strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "" {
+// parseUser parses one line, or returns the known user who has that line. It returns nil for a
+// comment or a blank line.
+func parseUser(line []byte, known map[string]*user) (*user, error) {
+	if bytes.HasPrefix(line, []byte("#")) || len(bytes.TrimSpace(line)) == 0 {
 		return nil, nil
 	}
-	name, text, ok := strings.Cut(line, ":")
-	name, text = strings.TrimSpace(name), strings.TrimSpace(text)
+	before, after, ok := bytes.Cut(line, []byte(":"))
 	if !ok {
 		return nil, errors.New("missing colon: want name:hash, or a comment that begins with #")
 	}
+	before, after = bytes.TrimSpace(before), bytes.TrimSpace(after)
+	if u := known[string(before)]; u != nil && u.text == string(after) {
+		return u, nil
+	}
+
+	name, text := string(before), string(after)
 	if err := CheckUserName(name); err != nil {
 		return nil, err
 	}
 	hashText, clientID, badID := cutClientID(text)
-	h, err := parseFileHash(hashText)
+	_, err := parseFileHash(hashText)
 	if err := cmp.Or(err, badID); err != nil {
 		return nil, err
 	}
-	return &user{name: name, text: text, hash: h, clientID: clientID}, nil
+	return &user{name: name, text: text, clientID: clientID}, nil
 }
 
 // clientIDOption may follow the hash, to tie the user to a quoted client ID. A parser that does not
@@ -205,18 +237,16 @@ func (f *PasswordFile) ShareLimit(other *Users) { f.hashing = other.hashing }
 // become invalid. It returns the names of those users and of the new ones.
 func (f *PasswordFile) Reload(next *Passwords) (changed []string) {
 	old := f.current.Load()
-	kept := map[*user]bool{}
 	for i, u := range next.all {
 		if before := old.users[u.name]; before != nil && before.text == u.text {
 			next.all[i], next.users[u.name] = before, before
-			kept[before] = true
 		} else {
 			changed = append(changed, u.name)
 		}
 	}
 	f.current.Store(next)
 	for _, u := range old.all {
-		if !kept[u] {
+		if next.users[u.name] != u {
 			u.removed.Store(true)
 		}
 		if next.users[u.name] == nil {
@@ -258,7 +288,7 @@ func (f *PasswordFile) verify(r *Request) (Identity, Result) {
 			return true
 		}
 		for _, password := range f.readings(u, r.Password) {
-			if u.hash.matches(password) {
+			if u.hash().matches(password) {
 				u.lastVerified.Store(f.digest(password))
 				return true
 			}
@@ -273,14 +303,14 @@ func (f *PasswordFile) verify(r *Request) (Identity, Result) {
 
 func (f *PasswordFile) decoy(r *Request) (busy bool) {
 	u := f.decoyUser(f.current.Load(), r.Username)
-	return u != nil && f.limited(r, func() bool { return slices.ContainsFunc(f.readings(u, r.Password), u.hash.matches) }) == Busy
+	return u != nil && f.limited(r, func() bool { return slices.ContainsFunc(f.readings(u, r.Password), u.hash().matches) }) == Busy
 }
 
 func (f *PasswordFile) readings(u *user, sent []byte) [][]byte {
 	if f.Exact {
 		return [][]byte{sent}
 	}
-	return u.hash.readings(sent)
+	return u.hash().readings(sent)
 }
 
 func (u *user) identity() Identity {

@@ -321,7 +321,7 @@ func TestBurstOfLoginsHashesOnce(t *testing.T) {
 				r := &Request{HasUsername: true, Username: "ann", HasPassword: true, Password: []byte(password)}
 				r.Gone = func() bool {
 					if i > 0 { // from now on, hashing the right password would fail
-						users.users["ann"].hash = other.users["ann"].hash
+						users.users["ann"].text = other.users["ann"].text
 					}
 					return false
 				}

@@ -95,8 +95,8 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 }
 
 func (f *PasswordFile) scramUser(name string) (*hash, Identity, Result) {
-	if u := f.current.Load().users[name]; u != nil && u.hash.kind == scramHash {
-		return u.hash, u.identity(), Allowed
+	if u := f.current.Load().users[name]; u != nil && u.hash().kind == scramHash {
+		return u.hash(), u.identity(), Allowed
 	}
 	return nil, Identity{}, NoScram
 }
@@ -150,7 +150,7 @@ func hasDeleted(m passwordMethod, name string) bool {
 func (v *verifier) decoyCredentials(p *Passwords, name string) scram.StoredCredentials {
 	key, cost := v.key[:], minScramIterations
 	if len(p.scram) > 0 {
-		key = p.scram[0].hash.serverKey
+		key = p.scram[0].hash().serverKey
 	}
 	make32 := func(what string) []byte {
 		mac := hmac.New(sha256.New, key)
@@ -159,7 +159,7 @@ func (v *verifier) decoyCredentials(p *Passwords, name string) scram.StoredCrede
 	}
 	salt := make32("salt")
 	if n := len(p.scram); n > 0 {
-		cost = p.scram[binary.BigEndian.Uint64(salt[16:])%uint64(n)].hash.iterations
+		cost = p.scram[binary.BigEndian.Uint64(salt[16:])%uint64(n)].hash().iterations
 	}
 	return scram.StoredCredentials{
 		KeyFactors: scram.KeyFactors{Salt: string(salt[:16]), Iters: cost}, StoredKey: make32("stored"), ServerKey: make32("server"),
