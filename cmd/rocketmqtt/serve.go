@@ -69,6 +69,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	log.Info("access", "who", who, "hint", hint)
 
 	service := systemd.New(os.Getenv, log)
+	s.isServing = true
 	reload := make(chan *config.Config, 1)
 	stopping := func() { service.Stopping(logs.cfg.Shutdown.DrainTime + logs.cfg.Shutdown.Timeout + stopMargin) }
 	var invalid atomic.Pointer[error] // the result of the last reload

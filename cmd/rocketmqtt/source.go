@@ -24,6 +24,8 @@ type source struct {
 	service *service // nil unless the command concerns the installed service
 	workDir string   // the broker's working directory, if it is not ours
 
+	isServing bool // the broker is running in this process
+
 	note       string // about the choice of the broker
 	refusal    error  // if set, the command must not change or copy the broker
 	notRunning error  // if set, the broker that answers in dataDir is the wrong one
@@ -51,7 +53,11 @@ func (s *source) loadWith(flags brokerFlags) (loaded, error) {
 	if err != nil {
 		return l, err
 	}
-	l.cfg, l.report, err = node.LoadConfig(l.options)
+	load := node.LoadConfig
+	if s.isServing {
+		load = node.ReloadConfig
+	}
+	l.cfg, l.report, err = load(l.options)
 	if errors.Is(err, fs.ErrPermission) && s.service != nil && !s.service.isReadable() {
 		return l, fmt.Errorf("%s; run this command with sudo", s.service.describePrivacy())
 	}

@@ -19,6 +19,9 @@ import (
 // authenticators holds everything that authenticates clients.
 type authenticators struct {
 	host Host
+	// limitedBy has the memoryLimit for reloaded files, or is nil if the node shares its process.
+	limitedBy  *config.Config
+	hasStarted bool // any further file is added by a reload
 
 	chain      *auth.Chain                   // has no methods; all chains share its counters
 	all        auth.ByListener               // the chain of each listener
@@ -126,8 +129,8 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 	f.ShareLimit(l.users)
 	f.Path, l.passwords[path] = path, f
 	running := false // at startup, the validation has reported the invalid lines
-	return f, l.files.AddText(path, maxPasswordFileSize, func(text []byte) error {
-		next, skipped := parsePasswords(path, text)
+	return f, l.files.AddText(path, l.readerOf(path, passwordFiles), func(text []byte) error {
+		next, skipped := parsePasswords(path, text, f)
 		// The wrong file is more likely than the wish to disconnect every user.
 		if running && skipped != nil && next.Users() == 0 {
 			return errors.New(skipped[0])

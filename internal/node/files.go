@@ -17,10 +17,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// maxPasswordFileSize is the size limit for password files and CRL files, in bytes. One user takes
-// about 150 bytes.
-const maxPasswordFileSize = 256 << 20
-
 // readText reads a text file and converts it to UTF-8.
 func readText(path string, maxBytes int64) ([]byte, error) {
 	b, err := textfile.Read(path, maxBytes)
@@ -31,12 +27,16 @@ func readText(path string, maxBytes int64) ([]byte, error) {
 }
 
 // parsePasswords parses a password file. It skips invalid lines as mosquitto does, and describes
-// them with their file name and line number.
-func parsePasswords(path string, b []byte) (p *auth.Passwords, skipped []string) {
+// them with their file name and line number. current is the previous version, or nil.
+func parsePasswords(path string, b []byte, current *auth.PasswordFile) (p *auth.Passwords, skipped []string) {
 	if err := textfile.CheckLines(path, b); err != nil {
 		skipped = append(skipped, err.Error())
 	}
-	p, invalid := auth.SalvagePasswords(b)
+	salvage := auth.SalvagePasswords
+	if current != nil {
+		salvage = current.Salvage
+	}
+	p, invalid := salvage(b)
 	for _, at := range invalid {
 		skipped = append(skipped, fmt.Sprintf("%s:%d: %v", path, at.Line, at.Err))
 	}
@@ -127,16 +127,13 @@ func loadConsoleUsers(c *config.Config, adminHash func() (string, error)) (*oper
 	return u, err
 }
 
-// maxACLFileSize is the size limit for ACL files, in bytes. One rule takes about 40 bytes.
-const maxACLFileSize = 64 << 20
-
 // loadACL reads an ACL file, and returns nil if the path is empty. A syntax error includes the file
 // name and line number.
 func loadACL(path string) (*acl.Rules, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := readText(path, maxACLFileSize)
+	b, err := readText(path, aclFiles.maxBytes)
 	if err != nil {
 		return nil, err
 	}

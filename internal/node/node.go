@@ -86,6 +86,9 @@ func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 		pressure: memory.Pressure{IsolateUsers: cfg.Quotas.IsolateUsers},
 	}
 	n.auth.host = control.Host
+	if control.Memory != nil {
+		n.auth.limitedBy = cfg
+	}
 	return n
 }
 

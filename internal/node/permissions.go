@@ -34,7 +34,7 @@ func (n *Node) watchACLs(o *session.Options) error {
 // watchACL loads and watches the ACL file of some listeners. It uses o only until the session
 // manager exists.
 func (n *Node) watchACL(path string, o *session.Options, listeners ...string) error {
-	return n.auth.files.AddText(path, maxACLFileSize, func(text []byte) error {
+	return n.auth.files.AddText(path, n.auth.readerOf(path, aclFiles), func(text []byte) error {
 		rules, err := acl.Parse(filepath.Base(path), text)
 		if err != nil {
 			return err
@@ -70,8 +70,8 @@ func CountFileUsers(cfg *config.Config) (users int) {
 			continue
 		}
 		seen[l.PasswordFile] = true
-		if text, err := readText(l.PasswordFile, maxPasswordFileSize); err == nil {
-			passwords, _ := parsePasswords(l.PasswordFile, text)
+		if text, err := readText(l.PasswordFile, passwordFiles.maxBytes); err == nil {
+			passwords, _ := parsePasswords(l.PasswordFile, text, nil)
 			users += passwords.Users()
 		}
 	}

@@ -143,6 +143,7 @@ func (n *Node) sweepLists() {
 // require one.
 func (n *Node) reload(next *config.Config) {
 	var args []any
+	n.auth.hasStarted = true
 	n.problems.Forget(health.FileNotReloaded) // the paths may have changed
 	n.checkLists()
 	if renewed := n.reloadFiles(next); renewed != "" {

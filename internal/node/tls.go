@@ -40,7 +40,8 @@ func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*
 		return nil, err
 	}
 	if path := listener.TLS.CRLFile; path != "" { // the path only changes with a restart
-		revoked := loader(func() (*auth.Revoked, error) { return loadCRLs(path, id.files) }, id.trust.SetRevoked)
+		read := l.readerOf(path, crlFiles)
+		revoked := loader(func() (*auth.Revoked, error) { return loadCRLs(path, read, id.files) }, id.trust.SetRevoked)
 		if err := l.files.Add(revoked, func() []string { return append([]string{path}, id.caPaths()...) }); err != nil {
 			return nil, err
 		}

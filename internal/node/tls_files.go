@@ -9,7 +9,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -86,18 +85,20 @@ func loadClientCAs(l *config.Listener) ([]*x509.Certificate, error) {
 	return cas, asKeyError(err)
 }
 
-// readCRLs returns the contents of a CRL file, in DER or as PEM in UTF-8.
-func readCRLs(path string) ([]byte, error) {
-	b, err := textfile.Read(path, maxPasswordFileSize)
-	if err != nil || certs.IsDER(b) {
-		return b, err
+// decodeCRLs returns the contents of a CRL file in DER, or as PEM in UTF-8.
+func decodeCRLs(path string, b []byte) ([]byte, error) {
+	if certs.IsDER(b) {
+		return b, nil
 	}
 	return certs.DecodePEM(path, b)
 }
 
-// loadCRLs reads the revocation lists at path, which must be signed by the listener's client CAs.
-func loadCRLs(path string, l *config.Listener) (*auth.Revoked, error) {
-	b, err := readCRLs(path)
+// loadCRLs loads the revocation lists at path, which must be signed by the listener's client CAs.
+func loadCRLs(path string, read func() ([]byte, error), l *config.Listener) (*auth.Revoked, error) {
+	b, err := read()
+	if err == nil {
+		b, err = decodeCRLs(path, b)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -18,20 +18,28 @@ import (
 // that a node would build from it: password files, keys, ACLs, TLS configurations and HTTP hook
 // clients. It opens no ports and makes no requests.
 func LoadConfig(o config.Options) (*config.Config, *config.Report, error) {
-	o.Validate = validate
+	o.Validate = func(c *config.Config) config.Validation { return validate(c, false) }
+	return config.Load(o)
+}
+
+// ReloadConfig is like LoadConfig, for a node that is running in this process. It leaves the
+// password, ACL and CRL files to that node if they are large.
+func ReloadConfig(o config.Options) (*config.Config, *config.Report, error) {
+	o.Validate = func(c *config.Config) config.Validation { return validate(c, true) }
 	return config.Load(o)
 }
 
 // validator collects the result of validate.
 type validator struct {
-	cfg *config.Config
+	cfg      *config.Config
+	isReload bool
 	config.Validation
 }
 
 // validate implements config.Options.Validate. It skips anything that lacks a required key, because
 // config.Load reports that itself.
-func validate(c *config.Config) config.Validation {
-	v := validator{cfg: c, Validation: config.Validation{Entries: map[string]int{}}}
+func validate(c *config.Config, isReload bool) config.Validation {
+	v := validator{cfg: c, isReload: isReload, Validation: config.Validation{Entries: map[string]int{}}}
 	if c.Store.Type == config.StoreRocketMQ {
 		_, err := loadRocketMQTLS(c)
 		v.check("rocketmqCaCertFile", err)

@@ -2,10 +2,12 @@ package node
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
@@ -38,11 +40,12 @@ func (v *validator) checkListeners() {
 }
 
 func (v *validator) checkPasswords(key, path string) {
-	text, err := readText(path, maxPasswordFileSize)
-	if !v.check(key, err) {
+	defer v.warnIfWorldReadable(key, path)
+	text, ok := v.readLargeText(key, path, passwordFiles)
+	if !ok {
 		return
 	}
-	passwords, skipped := parsePasswords(path, text)
+	passwords, skipped := parsePasswords(path, text, nil)
 	for _, line := range skipped {
 		v.warn(key, "%s; the line is ignored, and its user cannot connect", line)
 	}
@@ -50,11 +53,14 @@ func (v *validator) checkPasswords(key, path string) {
 	if passwords.Users() == 0 {
 		v.warn(key, "%s has no users: add one with rocketmqtt passwd %s USER", path, path)
 	}
-	v.warnIfWorldReadable(key, path)
 }
 
 func (v *validator) checkACL(key, path string) {
-	rules, err := loadACL(path)
+	text, ok := v.readLargeText(key, path, aclFiles)
+	if !ok {
+		return
+	}
+	rules, err := acl.Parse(filepath.Base(path), text)
 	if !v.check(key, err) {
 		return
 	}
@@ -90,13 +96,21 @@ func (v *validator) checkTLS(l *config.Listener) {
 	if e, ok := errors.AsType[*certs.Error](tlsFiles(l).SkippedBlock()); ok {
 		v.warn(e.Name, "%v", e.Err)
 	}
-	if !l.TLS.HasClientCAs() || l.TLS.CRLFile == "" {
+	if l.TLS.HasClientCAs() && l.TLS.CRLFile != "" {
+		v.checkCRLs(l.Key("crlFile"), l.TLS.CRLFile, l)
+	}
+}
+
+func (v *validator) checkCRLs(key, path string, l *config.Listener) {
+	b, ok := v.readLarge(key, path, crlFiles)
+	if !ok {
 		return
 	}
-	if text, err := readCRLs(l.TLS.CRLFile); err == nil {
-		v.warnOf(l.Key("crlFile"), certs.CheckBlocks(l.TLS.CRLFile, text))
+	if text, err := decodeCRLs(path, b); err == nil {
+		v.warnOf(key, certs.CheckBlocks(path, text))
 	}
-	if crls, err := loadCRLs(l.TLS.CRLFile, l); v.check(l.Key("crlFile"), err) && crls.Expired(time.Now()) {
-		v.warn(l.Key("crlFile"), "a CRL in %s has expired: fetch a new one; its revocations still apply", l.TLS.CRLFile)
+	read := func() ([]byte, error) { return b, nil }
+	if crls, err := loadCRLs(path, read, l); v.check(key, err) && crls.Expired(time.Now()) {
+		v.warn(key, "a CRL in %s has expired: fetch a new one; its revocations still apply", path)
 	}
 }

@@ -6,10 +6,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 )
 
-// AddText is like Add for one text file, which it converts to UTF-8. The file can be so large that
-// a script appends to it during every read.
-func (w *Watcher) AddText(path string, maxBytes int64, apply func(text []byte) error) error {
-	read := func() ([]byte, error) { return textfile.Read(path, maxBytes) }
+// AddText is like Add for one text file, which it converts to UTF-8. read returns the file's
+// contents. The file can be so large that a script appends to it during every read.
+func (w *Watcher) AddText(path string, read func() ([]byte, error), apply func(text []byte) error) error {
 	return w.addAppendable(path, read, func(b []byte) error {
 		text, err := textfile.Decode(path, b)
 		if err != nil {

@@ -28,6 +28,7 @@ type Budget struct {
 	Events        int64 // client events that wait for the store
 	TopicTree     int64
 	Users         int64 // users and deleted names, which share the memory of the connections
+	File          int64 // the text of a password file that is reloaded; its users take twice as much
 	Index         int64 // one memtable of the topic index, which has two
 	// Unsent limits the data in the kernel that one socket has not sent yet, or is 0. A container
 	// is charged for that memory too.
@@ -72,7 +73,7 @@ func Divide(limit int64) Budget {
 		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16), DefaultPacket: share(64, 1, 4),
 		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256), Users: share(4, 8, 1024),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
-		History: int(heap / (64 << 10)),
+		History: int(heap / (64 << 10)), File: share(4, 8, 1024),
 
 		Recent: share(32, 1, 16), View: share(16, 3, 12), Survey: share(32, 1, 32), MemoryStore: share(3, 8, 256),
 
