@@ -206,7 +206,10 @@ func localOptions(n *Node) local.Options {
 		MaxIndexBytes:  maxIndexBytes(c),
 		LendBytes:      store.MaxLentPayload,
 
-		RecentBytes: budget.Recent, ViewBytes: budget.View, SurveyBytes: budget.Survey, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
+		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
+		SurveyBytes: budget.Survey,
+		// Three batches can be in flight, and the view copies the retained messages of one twice.
+		BatchBytes: budget.Batch / 2,
 
 		IsolateUsers:     c.Quotas.IsolateUsers,
 		MaxRetained:      int64(c.Meta.MaxRetained),

@@ -28,7 +28,10 @@ type Budget struct {
 	Events        int64 // client events that wait for the store
 	TopicTree     int64
 	Users         int64 // users and deleted names, which share the memory of the connections
-	File          int64 // the text of a password file that is reloaded; its users take twice as much
+	Batch         int64 // messages that one kind of work, such as an import, holds at a time
+	Bodies        int64 // API requests in flight; decoding them takes several times as much
+	Watches       int64 // the console's copies of messages that are not in the log
+	File          int64 // a password file that is reloaded; its users take twice as much
 	Index         int64 // one memtable of the topic index, which has two
 	// Unsent limits the data in the kernel that one socket has not sent yet, or is 0. A container
 	// is charged for that memory too.
@@ -42,6 +45,9 @@ type Budget struct {
 	QUIC int
 	// History limits the refusals, disconnects and actions that a node remembers, each separately.
 	History int
+	// Answers limits the cached answers of the authentication and authorization servers, each
+	// separately.
+	Answers int
 
 	// The embedded store.
 	Recent      int64 // the cache of the newest messages
@@ -73,7 +79,8 @@ func Divide(limit int64) Budget {
 		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16), DefaultPacket: share(64, 1, 4),
 		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256), Users: share(4, 8, 1024),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
-		History: int(heap / (64 << 10)), File: share(4, 8, 1024),
+		History: int(heap / (64 << 10)), Answers: int(min(heap/(8<<10), 100_000)), File: share(4, 8, 1024),
+		Batch: share(32, 1, 8), Bodies: share(8, 4, 16), Watches: share(16, 2, 64),
 
 		Recent: share(32, 1, 16), View: share(16, 3, 12), Survey: share(32, 1, 32), MemoryStore: share(3, 8, 256),
 

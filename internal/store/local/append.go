@@ -235,7 +235,7 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 			return nil, s.refuse
 		}
 		b := s.pending
-		if len(b.items) == 0 || (b.size+n <= maxPendingBytes && len(b.items) < maxPendingItems) {
+		if len(b.items) == 0 || (int64(b.size+n) <= s.opts.BatchBytes && len(b.items) < maxPendingItems) {
 			return b, nil
 		}
 		s.waits.Add(1)

@@ -13,7 +13,7 @@ const (
 	// A larger record gets an allocation of its own, which is never reused. The cache, the sink and
 	// readers share it.
 	maxSlabRecord   = store.MaxLentPayload
-	maxPendingBytes = 2 << 20 // per batch; a larger record gets a batch to itself
+	maxBatchBytes   = 2 << 20 // see Options.BatchBytes
 	maxPendingItems = 8192
 )
 

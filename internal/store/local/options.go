@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
@@ -34,6 +35,9 @@ type Options struct {
 	RecentBytes int64
 	// ViewBytes is the memory for the view's memtables and block cache. The default is 12 MiB.
 	ViewBytes int64
+	// BatchBytes limits the records that share one write. A larger record gets a batch to itself.
+	// The default and maximum is 2 MiB.
+	BatchBytes int64
 	// SurveyBytes is the memory for the readers whose pending messages one scan of the log finds.
 	// More readers take several scans. The default is 32 MiB.
 	SurveyBytes int64
@@ -136,6 +140,7 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.MaxRecord, 257<<20)
 	setDefault(&o.RecentBytes, 16<<20)
 	setDefault(&o.ViewBytes, 12<<20)
+	o.BatchBytes = min(cmp.Or(o.BatchBytes, maxBatchBytes), maxBatchBytes)
 	setDefault(&o.SurveyBytes, 32<<20)
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
