@@ -277,6 +277,7 @@ func (n *Node) sessionOptions() session.Options {
 			CatchUpBytes:    c.Store.MaxCatchUpBytes,
 			ConsumerBytes:   c.MemoryBudget().Consumers,
 			HeldQoS0Bytes:   c.MemoryBudget().HeldQoS0,
+			BatchBytes:      c.MemoryBudget().Batch,
 			Readers:         readers(c),
 			PendingConnects: c.Quotas.PendingConnects,
 			PublishRate:     c.Quotas.PublishRate,

@@ -186,6 +186,7 @@ type Limits struct {
 	CatchUpBytes    int64
 	ConsumerBytes   int64 // the messages that all consumers hold; see consumer_memory.go
 	HeldQoS0Bytes   int64 // all QoS 0 messages that wait for older ones [64 MiB]
+	BatchBytes      int64 // the delayed messages, or wills, that are being stored at a time [8 MiB]
 	Readers         int   // sessions that read from the log concurrently [depends on the cores]
 	PendingConnects int   // CONNECTs that use the store concurrently [1024]
 	PublishRate     int   // messages per second that a client may publish [unlimited]
@@ -215,6 +216,9 @@ func (l Limits) withDefaults() Limits {
 	}
 	if l.HeldQoS0Bytes <= 0 {
 		l.HeldQoS0Bytes = 64 << 20
+	}
+	if l.BatchBytes <= 0 {
+		l.BatchBytes = 8 << 20
 	}
 	def(&l.Readers, math.MaxInt)
 	if l.Sessions <= 0 {

@@ -41,7 +41,8 @@ func New(opts Options) (*Manager, error) {
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop, KeepWaiting: m.extendsTimeouts,
 		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.appendAndTraceWill,
-		Discarded: func(client string) { m.dropUnread(client, 1, store.DropNoSpace) },
+		BatchBytes: opts.Limits.BatchBytes,
+		Discarded:  func(client string) { m.dropUnread(client, 1, store.DropNoSpace) },
 	})
 	m.admission = throttle.NewSemaphore(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot)
 	opts.Store.Start(store.Events{

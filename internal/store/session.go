@@ -63,7 +63,7 @@ type Sessions interface {
 	//
 	// Wills that still belong to a stored session come first, followed by wills whose sessions have
 	// ended. The from argument is "" on the first call, and the returned next value on later calls.
-	// next is empty on the last page.
+	// next is empty on the last page. A page of large wills is shorter than max.
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
@@ -175,6 +175,9 @@ type Will struct {
 	// when the will is due. It is 0 for the predefined listeners.
 	Listener uint32
 }
+
+// Size returns the approximate size of w in bytes.
+func (w *Will) Size() int { return len(w.Topic) + len(w.Payload) + len(w.Forward) }
 
 // MaxWillPoll is the longest interval at which a CONNECT calls EarlierWills while a will is Busy.
 const MaxWillPoll = 100 * time.Millisecond

@@ -34,6 +34,8 @@ type Options struct {
 	Store  store.Store
 	Log    *throttle.Logger
 	Limits Limits
+	// BatchBytes limits the messages that are being written. The default is 8 MiB.
+	BatchBytes int64
 	// IsolateUsers limits each user to its share of Limits.
 	IsolateUsers bool
 	// Now is the store's time, to which Clock converts the timestamps in topics.
@@ -74,6 +76,9 @@ type Scheduler struct {
 
 // New returns a Scheduler. The caller has to call Run.
 func New(opts Options) *Scheduler {
+	if opts.BatchBytes == 0 {
+		opts.BatchBytes = 8 << 20
+	}
 	s := &Scheduler{opts: opts}
 	s.written.L = &s.mu
 	s.added = make([]int64, 1)
@@ -148,12 +153,9 @@ func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
 	s.opts.Store.Delay(d, w, token)
 }
 
-// Publishers wait while this many messages or bytes are being written. Without that backpressure,
-// QoS 0 messages could fill the buffer that the session log shares with all sessions.
-const (
-	maxWriting      = 4096
-	maxWritingBytes = 8 << 20
-)
+// Publishers wait while this many messages, or Options.BatchBytes, are being written. Without that
+// backpressure, QoS 0 messages could fill the buffer that the session log shares with all sessions.
+const maxWriting = 4096
 
 // admit reserves room for a message.
 func (s *Scheduler) admit(size int64) error {
@@ -172,7 +174,7 @@ func (s *Scheduler) admit(size int64) error {
 		}
 		messages, bytes = messages+s.writing.Messages, bytes+s.writing.Bytes
 		if messages < s.opts.Limits.Messages && bytes+size <= s.opts.Limits.Bytes &&
-			s.writing.Messages < maxWriting && s.writing.Bytes < maxWritingBytes {
+			s.writing.Messages < maxWriting && s.writing.Bytes < s.opts.BatchBytes {
 			s.writing.Messages++
 			s.writing.Bytes += size
 			return nil

@@ -18,6 +18,8 @@ type Options struct {
 	Now   func() time.Time
 	// Grace is how long clients have to reconnect after their node has stopped.
 	Grace time.Duration
+	// BatchBytes is the memory for the wills that are being published, or 0 if there is plenty.
+	BatchBytes int64
 	// Stop is closed when the node no longer waits for the store.
 	Stop <-chan struct{}
 	// KeepWaiting, if not nil, reports whether Await continues after its timeout.
@@ -62,9 +64,13 @@ type Publisher struct {
 
 // NewPublisher returns a Publisher. The caller has to call PublishDue regularly.
 func NewPublisher(opts Options) *Publisher {
+	slots := int64(maxInFlight)
+	if opts.BatchBytes > 0 {
+		slots = min(slots, max(opts.BatchBytes/largeWill, 1))
+	}
 	return &Publisher{
 		opts: opts, started: opts.Now(),
-		slots: make(chan struct{}, maxInFlight), inFlight: map[string][]*willInFlight{},
+		slots: make(chan struct{}, slots), inFlight: map[string][]*willInFlight{},
 	}
 }
 
@@ -101,6 +107,9 @@ func (p *Publisher) PublishNow(w store.PendingWill) {
 // maxInFlight is the number of wills that this node publishes concurrently. Further wills,
 // including those of dead nodes, wait in the store.
 const maxInFlight = 256
+
+// largeWill is the size in bytes to plan for a will. It is the limit of a whole CONNECT.
+const largeWill = 16 << 10
 
 // willInFlight is a will that this node has started to publish.
 type willInFlight struct {

@@ -106,11 +106,13 @@ func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.
 			}
 			from = string([]byte{keyDetachedWill})
 		}
+		size := 0
 		return kv.Range(s.view.db, []byte(from), []byte{keyDetachedWill + 1}, func(key, value []byte) error {
-			if len(list) >= max {
+			if len(list) >= max || size >= view.MaxWillPage {
 				next = string(key)
 				return kv.Stop
 			}
+			size += len(value)
 			d := view.Decoder{B: value}
 			list = append(list, store.PendingWill{Client: detachedWillClient(key), Principal: d.String(), Will: d.Will()})
 			return d.Err

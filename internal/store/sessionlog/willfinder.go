@@ -45,12 +45,16 @@ func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []s
 		}
 		from = string(keyDueWills)
 	}
+	size := 0
 	err = kv.Range(f.view.db, []byte(from), []byte{keyDueWills + 1}, func(dbKey, _ []byte) error {
-		if len(list) >= max {
+		if len(list) >= max || size >= view.MaxWillPage {
 			next = string(dbKey)
 			return kv.Stop
 		}
-		list, err = f.collectPendingWills(string(dbKey[3:]), now, list)
+		wills, err := f.collectPendingWills(string(dbKey[3:]), now, nil)
+		for _, w := range wills {
+			list, size = append(list, w), size+w.Will.Size()
+		}
 		return err
 	})
 	return list, next, err

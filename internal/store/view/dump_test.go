@@ -91,8 +91,8 @@ func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	now := time.UnixMilli(1 << 41)
 	for name, list := range map[string]func(pebble.Reader, time.Time, int, Skip) ([]string, error){
 		"expired": Expired,
-		"wills due": func(r pebble.Reader, now time.Time, limit int, skip Skip) ([]string, error) {
-			clients, _, err := listDue(r, []byte{keyWill}, now, limit, skip)
+		"wills due": func(r pebble.Reader, now time.Time, _ int, _ Skip) (clients []string, err error) {
+			err = EachWillDue(r, now, func(client string, _ int64) { clients = append(clients, client) })
 			return clients, err
 		},
 	} {

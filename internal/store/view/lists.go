@@ -61,51 +61,62 @@ func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 type Skip func(client string, due int64) (bool, error)
 
 // Expired lists up to max clients whose sessions have expired by the given time, earliest first.
-func Expired(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
-	clients, _, err := listDue(r, []byte{keyExpiry}, now, max, skip)
+func Expired(r pebble.Reader, now time.Time, max int, skip Skip) (clients []string, err error) {
+	_, err = eachDue(r, []byte{keyExpiry}, now, skip, func(client string, _ int64) (bool, error) {
+		clients = append(clients, client)
+		return len(clients) < max, nil
+	})
 	return clients, err
 }
 
-// LoadWillsDue loads up to max sessions whose wills are due by the given time, earliest first. The
-// from argument is "" or the next value of the previous page. next is "" on the last page.
-func LoadWillsDue(r pebble.Reader, now time.Time, from string, max int, skip Skip) (sessions []*store.Session, next string, err error) {
-	clients, next, err := listDue(r, []byte(cmp.Or(from, string(keyWill))), now, max, skip)
-	if err != nil {
-		return nil, "", err
-	}
+// MaxWillPage is the size in bytes after which a page of wills ends.
+const MaxWillPage = 256 << 10
 
-	for _, client := range clients {
+// LoadWillsDue loads up to max sessions whose wills are due by the given time, earliest first, and
+// without their subscriptions. The from argument is "" or the next value of the previous page. next
+// is "" on the last page.
+func LoadWillsDue(r pebble.Reader, now time.Time, from string, max int, skip Skip) (sessions []*store.Session, next string, err error) {
+	size := 0
+	load := func(client string, _ int64) (hasRoom bool, err error) {
 		s, _, err := Load(r, client)
-		if err != nil {
-			return nil, "", err
-		}
 		// The client may have reconnected with a new will in the meantime.
 		if s != nil && s.Will != nil && s.WillAt != 0 && s.WillAt <= now.UnixMilli() {
-			sessions = append(sessions, s)
+			s.Subscriptions = nil
+			sessions, size = append(sessions, s), size+s.Will.Size()
 		}
+		max--
+		return max > 0 && size < MaxWillPage, err
+	}
+	next, err = eachDue(r, []byte(cmp.Or(from, string(keyWill))), now, skip, load)
+	if err != nil {
+		return nil, "", err
 	}
 	return sessions, next, nil
 }
 
 // EachWillDue calls f for each session whose will is due by the given time, earliest first.
 func EachWillDue(r pebble.Reader, by time.Time, f func(client string, due int64)) error {
-	_, _, err := listDue(r, []byte{keyWill}, by, 1, func(client string, due int64) (bool, error) {
+	_, err := eachDue(r, []byte{keyWill}, by, nil, func(client string, due int64) (bool, error) {
 		f(client, due)
 		return true, nil
 	})
 	return err
 }
 
-// listDue lists the clients whose entries are due by the given time. It starts at the key from,
-// whose first byte selects the expiry index or the will index. next is the first key left unread.
-func listDue(r pebble.Reader, from []byte, now time.Time, max int, skip Skip) (clients []string, next string, err error) {
+// eachDue calls f for the clients whose entries are due by the given time, for as long as f has
+// room for more. It starts at the key from, whose first byte selects the expiry index or the will
+// index. next is the first key left unread.
+func eachDue(
+	r pebble.Reader, from []byte, now time.Time, skip Skip, f func(client string, due int64) (hasRoom bool, err error),
+) (next string, err error) {
 	end := NumberKey(from[0], now.UnixMilli()+1, "")
 	if bytes.Compare(from, end) >= 0 { // the clock was set back after the previous page
-		return nil, "", nil
+		return "", nil
 	}
 
-	err = kv.Range(r, from, end, func(key, _ []byte) error {
-		if len(clients) >= max {
+	hasRoom := true
+	err = kv.Range(r, from, end, func(key, _ []byte) (err error) {
+		if !hasRoom {
 			next = string(key)
 			return kv.Stop
 		}
@@ -115,11 +126,11 @@ func listDue(r pebble.Reader, from []byte, now time.Time, max int, skip Skip) (c
 				return err
 			}
 		}
-		clients = append(clients, string(client))
-		return nil
+		hasRoom, err = f(string(client), due)
+		return err
 	})
 	if err != nil {
-		return nil, "", fmt.Errorf("list expired sessions or due wills: %w", err)
+		return "", fmt.Errorf("list expired sessions or due wills: %w", err)
 	}
-	return clients, next, nil
+	return next, nil
 }
