@@ -100,7 +100,7 @@ func importersOf() map[string][]string {
 		"golang.org/x/sys/windows":       {"internal/base/errno"},
 		"golang.org/x/sync/singleflight": {"internal/store/local"},
 		"golang.org/x/sync/errgroup":     {"internal/access/users", "internal/ops/admin", "internal/ops/transfer"},
-		"golang.org/x/sync/semaphore":    {"internal/access/users", "internal/ops/admin", "internal/ops/api"},
+		"golang.org/x/sync/semaphore":    {"internal/access/users", "internal/ops/admin", "internal/ops/api", "internal/ops/transfer"},
 		// huma validates requests and generates the OpenAPI document, and has no dependencies.
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
 		// gomponents renders and escapes HTML without reflection, and has no dependencies.

@@ -33,7 +33,8 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 		Groups: groups, Dir: filepath.Join(c.Store.DataDir, importsDir), Retain: c.Meta.Enabled, P2P: c.Topics.P2P,
 		MaxSessions: int64(c.Sessions.MaxPersistent), MaxSubscriptions: c.Sessions.MaxSubscriptions,
 		MaxSessionExpiry: config.NegativeIfNever(c.Sessions.MaxExpiry), MaxDelayed: delayedLimits(c), Clock: n.clock(),
-		Users: n.users, AcceptsUsers: func() bool { return slices.Contains(c.AllMethods(), auth.LoginUsers) },
+		BatchBytes: c.MemoryBudget().Batch,
+		Users:      n.users, AcceptsUsers: func() bool { return slices.Contains(c.AllMethods(), auth.LoginUsers) },
 	}
 	if n.sessions != nil {
 		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored

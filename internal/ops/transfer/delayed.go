@@ -77,14 +77,14 @@ func (im *importer) importDelayed(parent context.Context) error {
 			err = failed
 		} else if rec.Delayed != nil {
 			left--
-			im.beginDelayed(rec.Delayed)
+			im.beginDelayed(rec.Delayed, r.Extent())
 		}
 	}
 	return errors.Join(workers.Wait(), err, parent.Err())
 }
 
 // beginDelayed starts to store a message. The reading goroutine does that, to keep the order.
-func (im *importer) beginDelayed(r *exportfile.Delayed) {
+func (im *importer) beginDelayed(r *exportfile.Delayed, at exportfile.Extent) {
 	name := fmt.Sprint(r.Due.UnixMilli(), " ", r.Sequence)
 	if im.isRepeated(aDelayed, name) {
 		return
@@ -102,9 +102,10 @@ func (im *importer) beginDelayed(r *exportfile.Delayed) {
 		im.leaveOut(aDelayed, r.Topic, reason)
 		return
 	}
-	stored := make(chan error, 1)
+	stored, release := make(chan error, 1), im.reserve(at)
 	im.Store.Delay(d, store.ErrorFunc(func(err error) { stored <- err }), 0)
 	im.workers.Go(func() error {
+		defer release()
 		switch err := <-stored; {
 		case errors.Is(err, store.ErrTooLarge):
 			im.leaveOut(aDelayed, r.Topic, reasonTooLarge)

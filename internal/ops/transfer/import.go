@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
@@ -53,13 +54,15 @@ type importer struct {
 	clock   clock
 	run     string // see carrier.Topic
 	workers *errgroup.Group
+	writing *semaphore.Weighted // the bytes of the messages that workers hold; see reserve
 	// the clients may have used their sessions since the export, at its source or after an import
 	rolledBack bool
 
 	// Only the reading goroutine uses these fields.
-	messages []message // by ID, starting with 1
-	backlogs int       // how many have been begun
-	current  *backlog  // receives the next Pending records; nil if they are skipped
+	messages []*[messagePage]message     // see messageWithID
+	small    map[*message]*store.Message // see cacheSmall
+	backlogs int                         // how many have been begun
+	current  *backlog                    // receives the next Pending records; nil if they are skipped
 	// the sessions that wait for importPostponed, at most MaxSessions
 	postponed []*backlog
 	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
@@ -137,6 +140,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	}
 	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
 	im.created.L = &im.mu
+	im.writing, im.small = semaphore.NewWeighted(im.batchBytes()), map[*message]*store.Message{}
 	im.clock = t.importClock(r.Header.Created)
 	im.rolledBack = !r.Header.Stopped || o.Again
 	if im.NoJournal {
@@ -236,9 +240,21 @@ func (im *importer) readRecord(ctx context.Context, r *exportfile.Reader) error 
 	case rec.Group != nil:
 		im.beginGroup(rec.Group)
 	default:
-		im.workers.Go(func() error { return im.importRetained(ctx, rec.Retained) })
+		release := im.reserve(r.Extent())
+		im.workers.Go(func() error {
+			defer release()
+			return im.importRetained(ctx, rec.Retained)
+		})
 	}
 	return nil
+}
+
+// reserve waits until the workers have room for a record. One that is larger than BatchBytes has
+// to be the only one.
+func (im *importer) reserve(record exportfile.Extent) (release func()) {
+	size := min(int64(record.Length), im.batchBytes())
+	_ = im.writing.Acquire(context.Background(), size) // every worker ends when the import does
+	return func() { im.writing.Release(size) }
 }
 
 // endBacklog is called after the last Pending record of a session or group.

@@ -15,21 +15,41 @@ import (
 // for. A reference would save little compared with the overhead of a record, and costs a read.
 const maxCopiedBytes = 128
 
-// message is what the importer remembers of a Message record. Its contents stay in the file.
+// message is what the importer remembers of a Message record. Its contents stay in the file, which
+// can define exportfile.MaxMessageID of them at a time.
 type message struct {
-	at      exportfile.Extent
-	expires int64 // by the store's clock
-	used    bool  // a carrier contains it
-	// Once the message is needed a second time, one of these fields is set.
-	small *store.Message
-	body  *store.Position
+	offset  int64           // in the file
+	expires int64           // by the store's clock
+	body    *store.Position // set once a large message is needed a second time
+	length  int32
+	used    bool // a carrier contains it
 }
 
-func (im *importer) define(m *exportfile.Message, at exportfile.Extent) {
-	if m.ID > len(im.messages) {
-		im.messages = append(im.messages, message{})
+// messagePage is the number of messages that are allocated together. A single slice would need
+// twice their memory while it grows.
+const messagePage = 1024
+
+func (im *importer) messageWithID(id int) *message {
+	page, i := (id-1)/messagePage, (id-1)%messagePage
+	if page == len(im.messages) {
+		im.messages = append(im.messages, new([messagePage]message))
 	}
-	im.messages[m.ID-1] = message{at: at, expires: im.clock.toStore(m.Expires)}
+	return &im.messages[page][i]
+}
+
+func (im *importer) define(record *exportfile.Message, at exportfile.Extent) {
+	m := im.messageWithID(record.ID)
+	*m = message{offset: at.Offset, length: int32(at.Length), expires: im.clock.toStore(record.Expires)}
+	delete(im.small, m)
+}
+
+// cacheSmall saves later carriers of m from reading the file.
+func (im *importer) cacheSmall(m *message, content *store.Message) {
+	const entrySize = 512 // bytes
+	if int64(len(im.small)) >= im.batchBytes()/entrySize {
+		clear(im.small)
+	}
+	im.small[m] = content
 }
 
 // backlog collects the carriers of one session or group while they are being appended.
@@ -63,7 +83,7 @@ func (im *importer) addPending(p *exportfile.Pending) error {
 		b.list(store.Inflight{PacketID: p.PacketID, QoS: 2, Released: true})
 		return nil
 	}
-	m := &im.messages[p.Message-1]
+	m := im.messageWithID(p.Message)
 	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
 	if m.expires != 0 && im.clock.Now().UnixMilli() > m.expires && (p.QoS != 2 || p.PacketID == 0) {
 		im.leaveOut(aPending, b.owner, reasonExpired)
@@ -90,12 +110,12 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 	// The embedded store keeps bodies only for sessions, so the carriers of a group refer to none.
 	mayRefer := b.session != nil
 	switch {
-	case m.small != nil:
-		return carrier.Wrap(b.Topic, d, m.small), nil
+	case im.small[m] != nil:
+		return carrier.Wrap(b.Topic, d, im.small[m]), nil
 	case m.body != nil && mayRefer:
 		return carrier.Refer(b.Topic, d, *m.body), nil
 	}
-	read, err := exportfile.ReadMessage(im.file, m.at)
+	read, err := exportfile.ReadMessage(im.file, exportfile.Extent{Offset: m.offset, Length: int(m.length)})
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +125,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 	case !m.used || !mayRefer:
 		m.used = true
 	case len(content.Topic)+len(content.Forward)+len(content.Payload) <= maxCopiedBytes:
-		m.small = content
+		im.cacheSmall(m, content)
 	default:
 		body := carrier.Wrap(carrier.BodiesOf(b.Topic), carrier.Delivery{}, content)
 		at, err := store.Await(func(done store.Completion) { im.Store.Append(body, done, 0) })

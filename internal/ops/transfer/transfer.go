@@ -4,6 +4,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -39,6 +40,9 @@ type Options struct {
 	Cluster Cluster // nil for the embedded store
 	Groups  *share.Groups
 	Users   *users.List // may be nil in tests
+	// BatchBytes limits the messages that an import is writing, and what an import or an export
+	// remembers of earlier ones. The default is 8 MiB.
+	BatchBytes int64
 	// AcceptsUsers reports whether a listener has the login method users.
 	AcceptsUsers func() bool
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
@@ -158,3 +162,5 @@ func (b Budget) write(w io.Writer, p []byte) (done int, err error) {
 	})
 	return done, err
 }
+
+func (o *Options) batchBytes() int64 { return cmp.Or(o.BatchBytes, 8<<20) }

@@ -30,16 +30,23 @@ func (e *exporter) begin(w io.Writer, header exportfile.Header) error {
 	for r := range records {
 		if e.w == nil {
 			header.Version, header.Secrets = exportfile.VersionWithUsers, exportfile.SecretsNotice
-			e.w = exportfile.NewWriter[store.Position](w, header)
+			e.w = e.newWriter(w, header)
 		}
 		if err := cmp.Or(e.ctx.Err(), e.w.Write(exportfile.Record{User: exportfile.NewUser(r)})); err != nil {
 			return err
 		}
 	}
 	if e.w == nil {
-		e.w = exportfile.NewWriter[store.Position](w, header)
+		e.w = e.newWriter(w, header)
 	}
 	return nil
+}
+
+func (e *exporter) newWriter(w io.Writer, header exportfile.Header) *exportfile.Writer[store.Position] {
+	const idSize = 32 // bytes in the Writer's map
+	out := exportfile.NewWriter[store.Position](w, header)
+	out.MaxIDs = min(int(e.batchBytes()/idSize), out.MaxIDs)
+	return out
 }
 
 // readUsers yields the users and tombstones, which are at the start of an export. It reports a

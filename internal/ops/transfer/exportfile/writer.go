@@ -12,6 +12,10 @@ import (
 // Writer writes a file. K identifies a message in the source, so that a message that is pending for
 // many sessions is written once. After an error, all methods do nothing and return that error.
 type Writer[K comparable] struct {
+	// MaxIDs is the number of messages that the Writer remembers, at most MaxMessageID. A message
+	// that it has forgotten is written again.
+	MaxIDs int
+
 	out *bufio.Writer
 	sum hash.Hash
 	enc *json.Encoder
@@ -21,7 +25,7 @@ type Writer[K comparable] struct {
 
 // NewWriter begins a file. It fills in the format of h, and the version if that is not set.
 func NewWriter[K comparable](w io.Writer, h Header) *Writer[K] {
-	fw := &Writer[K]{out: bufio.NewWriterSize(w, 64<<10), sum: sha256.New(), ids: map[K]int{}}
+	fw := &Writer[K]{MaxIDs: MaxMessageID, out: bufio.NewWriterSize(w, 64<<10), sum: sha256.New(), ids: map[K]int{}}
 	fw.enc = json.NewEncoder(io.MultiWriter(fw.out, fw.sum))
 	fw.enc.SetEscapeHTML(false)
 	h.Format, h.Version = Format, max(h.Version, Version)
@@ -47,7 +51,7 @@ func (w *Writer[K]) WritePending(p Pending, key K, load func() (Content, error))
 		if err != nil {
 			return err
 		}
-		if len(w.ids) == MaxMessageID {
+		if len(w.ids) >= w.MaxIDs {
 			clear(w.ids)
 		}
 		p.Message = len(w.ids) + 1
