@@ -136,6 +136,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	// Waiting requests are connections, so they use the half of the heap that has no other share.
 	o.RequestBytes = min(n.cfg.MemoryBudget().Heap/4, maxWaitingRequests*admin.RequestSize)
+	o.BodyBytes, o.WatchBytes = n.cfg.MemoryBudget().Bodies, n.cfg.MemoryBudget().Watches
 	c.server.AllowRequests(n.server.Lender(int(o.RequestBytes / admin.RequestSize)))
 	c.admin = admin.New(o)
 	c.active.Store(c.admin)

@@ -75,6 +75,9 @@ type Options struct {
 	Retire func(context.Context, *Retire) (Retirement, error)
 	// RequestBytes limits the memory of the requests that wait for a reply.
 	RequestBytes int64
+	// BodyBytes limits the memory of other API requests in flight, and WatchBytes that of the
+	// messages that all watches copy. With 0, each has its largest size.
+	BodyBytes, WatchBytes int64
 	// CaughtUpAt returns the time up to which this node knows all changes of a client's session. It
 	// is nil on a standalone node.
 	CaughtUpAt func(client string) time.Time
@@ -190,4 +193,12 @@ func (a *Admin) BeginStop() {
 	a.watches.close()
 	a.merger.close()
 	a.discardScan()
+}
+
+// BodyBytes returns Options.BodyBytes. a may be nil.
+func (a *Admin) BodyBytes() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.opts.BodyBytes
 }

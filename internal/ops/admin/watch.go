@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,6 +22,7 @@ const (
 	watchIdle          = 30 * time.Second // a watch ends this long after its last request
 	// A watch keeps whole copies of messages that are not in the log, so that they can be
 	// downloaded. This limits both the total size of the copies and the bytes copied per second.
+	// The limit is lower if the watches would otherwise exceed Options.WatchBytes.
 	maxWatchedBytes = 4 << 20
 )
 
@@ -59,6 +61,7 @@ type watch struct {
 	older          []store.Position // the cursor for the logged messages before those
 	incomplete     bool
 	count, skipped int64
+	maxBytes       int   // see maxWatchedBytes
 	wholeBytes     int   // total size of the whole copies in messages
 	second         int64 // the current second, in Unix time
 	inSecond       int   // messages received in that second
@@ -101,7 +104,7 @@ func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
 	size := len(rec.Payload) + len(rec.Forward)
 	if rec.Offset >= 0 {
 		m.seen.ID = logID(rec.Position)
-	} else if w.copiedInSecond+size <= maxWatchedBytes {
+	} else if w.copiedInSecond+size <= w.maxBytes {
 		whole := *rec
 		whole.Topic, whole.Payload, whole.Forward = strings.Clone(rec.Topic), bytes.Clone(rec.Payload), bytes.Clone(rec.Forward)
 		whole.Publisher = store.Publisher{Client: m.seen.Client, User: m.seen.User}
@@ -116,7 +119,7 @@ func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
 // trimLocked drops the oldest messages and whole copies until the watch is within its limits.
 func (w *watch) trimLocked() {
 	surplus := max(0, len(w.messages)-maxWatchedMessages)
-	for i := 0; i < surplus || w.wholeBytes > maxWatchedBytes; i++ {
+	for i := 0; i < surplus || w.wholeBytes > w.maxBytes; i++ {
 		m := &w.messages[i]
 		if m.whole != nil {
 			w.wholeBytes -= len(m.whole.Payload) + len(m.whole.Forward)
@@ -173,10 +176,22 @@ func (a *Admin) watch(filter string) (*watch, error) {
 	w := &watch{started: make(chan struct{}), clock: a.clock(), serial: &ws.serial, viewed: time.Now()}
 	w.sub.Target, w.sub.Filter = w, filter
 	ws.all[filter] = w
+	a.divideWatchBytesLocked()
 	ws.mu.Unlock()
 	defer close(w.started)
 	w.err = a.startWatch(w)
 	return w, w.err
+}
+
+// divideWatchBytesLocked gives each watch an equal part of the memory for whole copies.
+func (a *Admin) divideWatchBytesLocked() {
+	total := int(cmp.Or(a.opts.WatchBytes, maxWatches*maxWatchedBytes))
+	for _, w := range a.watches.all {
+		w.mu.Lock()
+		w.maxBytes = min(total/len(a.watches.all), maxWatchedBytes)
+		w.trimLocked()
+		w.mu.Unlock()
+	}
 }
 
 // endStalestWatchLocked makes room for a watch. It fails if all watches are still starting.
@@ -206,6 +221,7 @@ func (a *Admin) startWatch(w *watch) error {
 	switch {
 	case err != nil:
 		delete(ws.all, w.sub.Filter)
+		a.divideWatchBytesLocked()
 		return storeError(err)
 	case ws.closed:
 		return storeError(store.ErrClosed)
@@ -274,6 +290,7 @@ func (a *Admin) unwatchLocked(w *watch) {
 	}
 	w.timer.Stop()
 	delete(a.watches.all, w.sub.Filter)
+	a.divideWatchBytesLocked()
 	a.opts.Router.Remove(&w.sub)
 	a.opts.Store.Unwatch(w.sub.Filter)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
@@ -23,15 +24,33 @@ const (
 	maxBodyValues = 4096
 
 	// bytes; only the connection limit bounds the total of bodies up to this size
-	smallBody  = 64 << 10
-	bodyBudget = 8 << 20 // total bytes of larger bodies in flight
-	bodyWait   = 700 * time.Millisecond
+	smallBody = 64 << 10
+	bodyWait  = 700 * time.Millisecond
 
-	// While other requests wait for bodyBudget, an upload loses its share unless it has sent
+	maxBodyBytes = 16 << 20 // the default of admin.Options.BodyBytes
+
+	// While other requests wait for API.bodies, an upload loses its share unless it has sent
 	// bodyProgress bytes within bodyStall. MQTT clients have the same rule; see server/stall.go.
 	bodyStall    = 5 * time.Second
 	bodyProgress = 256
 )
+
+// byteBudget limits the total size of some requests. A request that is larger than the whole budget
+// has to be the only one.
+type byteBudget struct {
+	size int64
+	free *semaphore.Weighted
+}
+
+func newByteBudget(size int64) byteBudget { return byteBudget{size, semaphore.NewWeighted(size)} }
+
+func (b byteBudget) acquire(ctx context.Context, n int64) error {
+	return b.free.Acquire(ctx, min(n, b.size))
+}
+
+func (b byteBudget) tryAcquire(n int64) bool { return b.free.TryAcquire(min(n, b.size)) }
+
+func (b byteBudget) release(n int64) { b.free.Release(min(n, b.size)) }
 
 func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 	return func(ctx huma.Context, next func(huma.Context)) {
@@ -83,7 +102,7 @@ func (api *API) limitBody(limit bodyLimit) func(huma.Context, func(huma.Context)
 	}
 }
 
-// readBody reads a request body within bodyBudget. The caller must call release in any case.
+// readBody reads a request body within api.bodies. The caller must call release in any case.
 func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit) (body []byte, release func(), problem *Fault) {
 	release = func() {}
 	body, err := io.ReadAll(io.LimitReader(r.Body, smallBody+1))
@@ -95,12 +114,12 @@ func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit
 		wait, cancel := context.WithTimeout(r.Context(), bodyWait)
 		defer cancel()
 		api.bodyWaiters.Add(1)
-		err = api.bodies.Acquire(wait, size)
+		err = api.bodies.acquire(wait, size)
 		api.bodyWaiters.Add(-1)
 		if err != nil {
 			return nil, release, busy(w, "too many large requests at once")
 		}
-		release = func() { api.bodies.Release(size) }
+		release = func() { api.bodies.release(size) }
 		buf := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
 		err = api.readUnlessStalled(w, buf, io.LimitReader(r.Body, maxBody-smallBody))
 		body = buf.Bytes()
@@ -114,7 +133,7 @@ func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit
 	return body, release, problem
 }
 
-// readUnlessStalled reads the rest of a body that has a share of bodyBudget.
+// readUnlessStalled reads the rest of a body that has a share of api.bodies.
 func (api *API) readUnlessStalled(w http.ResponseWriter, buf *bytes.Buffer, body io.Reader) error {
 	var received byteCounter
 	var err error

@@ -32,7 +32,7 @@ func (api *API) requestRoutes() {
 		right: operator.Publish, method: http.MethodPost, path: "/request",
 		summary:  "Publish a command, and wait for the device's reply",
 		timeout:  admin.MaxRequestTimeout + writeTimeout,
-		maxBytes: smallBody, // a larger body would hold its share of bodyBudget for the whole wait
+		maxBytes: smallBody, // a larger body would hold its share of API.bodies for the whole wait
 		errors: causes{
 			invalid:     "A topic, the payload or a property is invalid.",
 			conflict:    "Another request with anyReply is waiting for the same reply. The command was not sent.",

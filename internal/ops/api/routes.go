@@ -11,7 +11,6 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -26,13 +25,13 @@ type API struct {
 	admin  *admin.Admin
 	huma   huma.API
 	mux    *http.ServeMux
-	bodies *semaphore.Weighted // see limitBody
+	bodies byteBudget // see limitBody
 	// bodyWaiters counts the requests that are acquiring bodies.
 	bodyWaiters atomic.Int32
 	// rate limited, because pages poll for payloads every few seconds
 	throttledLog *throttle.Logger
 
-	singleUsers, userBatches *semaphore.Weighted // see singleUserBudget
+	singleUsers, userBatches byteBudget // see setUsers
 }
 
 // New returns the API for a running node. log records who reads payloads.
@@ -53,10 +52,11 @@ func New(a *admin.Admin, log *slog.Logger) *API {
 	// A client that was generated from the document of a 32-bit node must work with every node.
 	config.Components.Schemas.RegisterTypeAlias(reflect.TypeFor[int](), reflect.TypeFor[int64]())
 	mux := http.NewServeMux()
+	bytes := cmp.Or(a.BodyBytes(), maxBodyBytes)
 	api := &API{
-		admin: a, mux: mux, bodies: semaphore.NewWeighted(bodyBudget),
+		admin: a, mux: mux, bodies: newByteBudget(bytes / 2),
 		throttledLog: throttle.New(log, time.Minute, time.Now),
-		singleUsers:  semaphore.NewWeighted(singleUserBudget), userBatches: semaphore.NewWeighted(userBatchBudget),
+		singleUsers:  newByteBudget(bytes / 2), userBatches: newByteBudget(bytes),
 	}
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
 	api.nodeRoutes()

@@ -15,13 +15,10 @@ import (
 )
 
 // A request that sets users can hash passwords for minutes, or wait for RocketMQ. A deletion must
-// not wait for it, so it gives up its share of bodyBudget and its place among the connections, and
-// counts against one of these budgets instead. Batches have their own, so that they cannot keep a
-// single device from being enrolled.
+// not wait for it, so it gives up its share of API.bodies and its place among the connections, and
+// counts against API.singleUsers or API.userBatches instead. Batches have their own budget, so that
+// they cannot keep a single device from being enrolled.
 const (
-	singleUserBudget = 8 << 20  // bytes
-	userBatchBudget  = 16 << 20 // bytes
-
 	pendingRequestBytes = 32 << 10 // the connection and its goroutines
 	pendingUserBytes    = 128      // one user, apart from its name and password
 )
@@ -167,10 +164,10 @@ func (api *API) setUsers(ctx context.Context, in *rawRequest, set usersSetter) (
 	if len(changes) > 1 {
 		budget = api.userBatches
 	}
-	if !listen.Park(ctx) || !budget.TryAcquire(size) {
+	if !listen.Park(ctx) || !budget.tryAcquire(size) {
 		return nil, busy(in.w, "no room for another pending request")
 	}
-	defer budget.Release(size)
+	defer budget.release(size)
 	results, err := set(ctx, changes)
 	if err != nil {
 		return nil, err
