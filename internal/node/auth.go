@@ -205,7 +205,7 @@ func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (aut
 
 func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
 	o := c.HTTP
-	o.Log = log
+	o.Log, o.MaxCached = log, c.MemoryBudget().Answers
 	o.Ports = map[string]int{}
 	for _, l := range servedListeners(c) {
 		o.Ports[l.Name] = max(int(l.Port), 0)

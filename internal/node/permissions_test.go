@@ -39,3 +39,10 @@ func TestExplainIncludesServerDecisions(t *testing.T) {
 		t.Errorf("%v, %q", err, lines)
 	}
 }
+
+func TestHookCacheFollowsMemoryLimit(t *testing.T) {
+	c, _ := mustLoad(t, config.Options{DataDir: t.TempDir(), Set: []string{"memoryLimit=64MB"}})
+	if got := hookOptions(c, nil).MaxCached; got < 1000 || got > 10_000 {
+		t.Errorf("a small node caches %d answers", got)
+	}
+}

@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -10,7 +11,7 @@ import (
 	"time"
 )
 
-const maxCached = 100_000
+const defaultMaxCached = 100_000
 
 // cache stores answers under a keyed hash of the whole request, so that it holds no passwords. When
 // it is full, it evicts an expired entry or a random one.
@@ -26,8 +27,8 @@ type cache struct {
 
 type cacheKey [sha256.Size]byte
 
-func newCache(ttl time.Duration) *cache {
-	c := &cache{ttl: ttl, limit: maxCached, answers: map[cacheKey]Answer{}}
+func newCache(ttl time.Duration, limit int) *cache {
+	c := &cache{ttl: ttl, limit: cmp.Or(limit, defaultMaxCached), answers: map[cacheKey]Answer{}}
 	_, _ = rand.Read(c.secret[:]) // never fails
 	return c
 }

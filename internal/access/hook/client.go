@@ -58,7 +58,7 @@ func newClient(o *Options, h *Hook, timeoutKey string) (*client, error) {
 	}
 	n := cmp.Or(o.MaxConnections, defaultMaxConnections)
 	return &client{
-		http: newHTTP(n, o.Dial, secure), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache),
+		http: newHTTP(n, o.Dial, secure), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache, o.MaxCached),
 		advisor: advisor{files: o.TLS.files(), timeoutKey: timeoutKey},
 	}, nil
 }

@@ -178,13 +178,12 @@ func TestCache(t *testing.T) {
 }
 
 func TestCacheLimits(t *testing.T) {
-	c := newCache(time.Minute)
-	c.limit = 100
+	c := newCache(time.Minute, 100)
 	for i := range 2 * c.limit {
 		c.put(c.key(request{body: fmt.Sprint(i)}), Answer{})
 	}
-	if len(c.answers) != c.limit {
-		t.Errorf("%d answers, want %d", len(c.answers), c.limit)
+	if len(c.answers) != 100 {
+		t.Errorf("%d answers, want 100", len(c.answers))
 	}
 	c.put(cacheKey{}, Answer{Expires: time.Now()})
 	if _, ok := c.get(cacheKey{}); ok {
@@ -344,7 +343,7 @@ func TestServerRecovers(t *testing.T) {
 
 func TestCacheForgetsAnswersThatNobodyAsksFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCache(time.Minute)
+		c := newCache(time.Minute, 0)
 		for i := range 1000 {
 			c.put(c.key(request{body: fmt.Sprint(i)}), Answer{})
 			time.Sleep(time.Second)

@@ -20,6 +20,7 @@ type Options struct {
 	Preset         string // one of Presets, or "" for none
 	Method         string // "" means POST for a request with a body, and GET otherwise
 	MaxConnections int    // limits concurrent requests, separately for Login and ACL
+	MaxCached      int    // limits the cached answers in the same way; the default is 100,000
 
 	Login, ACL Hook
 	TLS        TLS
