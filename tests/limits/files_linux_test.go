@@ -57,7 +57,7 @@ func TestEnrollingIntoLargePasswordFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "passwords")
 	lines := strings.SplitAfter(passwordLines(t, users+added), "\n")
 	replaceFile(t, path, strings.Join(lines[:users], ""))
-	b := start(t, fmt.Sprint("memoryLimit=", smallLimit), "passwordFile="+path)
+	b := startSmall(t, "passwordFile="+path)
 	for i := range added {
 		replaceFile(t, path, strings.Join(lines[:users+i+1], ""))
 		b.Reload()
@@ -77,7 +77,7 @@ func TestFileOutgrowsMemoryLimit(t *testing.T) {
 			passwords, acl := filepath.Join(dir, "passwordFile"), filepath.Join(dir, "aclFile")
 			replaceFile(t, passwords, passwordLines(t, 1))
 			replaceFile(t, acl, "pattern read devices/%u/#\n")
-			b := start(t, fmt.Sprint("memoryLimit=", smallLimit), "passwordFile="+passwords, "aclFile="+acl)
+			b := startSmall(t, "passwordFile="+passwords, "aclFile="+acl)
 
 			replaceFile(t, filepath.Join(dir, key), large)
 			awaitLog(t, b, "raise memoryLimit", 1)
@@ -93,7 +93,7 @@ func TestFileOutgrowsMemoryLimit(t *testing.T) {
 func TestLargeFileAtStartup(t *testing.T) {
 	path, comments := filepath.Join(t.TempDir(), "passwords"), strings.Repeat("# a retired device\n", 500_000)
 	replaceFile(t, path, comments+passwordLines(t, 1))
-	b := start(t, fmt.Sprint("memoryLimit=", smallLimit), "passwordFile="+path)
+	b := startSmall(t, "passwordFile="+path)
 	awaitLog(t, b, "is too large for memoryLimit", 1)
 	replaceFile(t, path, comments+passwordLines(t, 2))
 	testutil.Eventually(t, "the new user can connect", func() bool { return logIn(b, 1) == nil })

@@ -56,7 +56,8 @@ func readUpTo(r io.Reader, expected, limit int64) ([]byte, error) {
 	const spare = 4 << 10 // for the lines that are appended during the read
 	b := make([]byte, 0, min(expected+spare, limit))
 	for int64(len(b)) < limit {
-		if size := int64(len(b)); len(b) == cap(b) {
+		if len(b) == cap(b) {
+			size := int64(len(b))
 			b = append(make([]byte, 0, min(size+size/2, limit)), b...)
 		}
 		n, err := r.Read(b[len(b):cap(b)])

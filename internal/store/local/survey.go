@@ -41,7 +41,7 @@ type survey struct {
 	omitsRemoved bool            // see dropRemoved
 	countsUnread bool            // countUnread may be called afterwards
 
-	lowest     int64   // the lowest offset that any session or group has in flight or has yet to read
+	lowest     int64   // the lowest offset that any reader has in flight or has yet to read
 	largest    ranking // the largest backlogs
 	hasRemoved bool    // some consumers are no longer configured
 	// unconfirmed is an upper bound on the size of the messages that may already have been

@@ -84,7 +84,7 @@ func TestSmallSurveysCountEveryDeletedPendingMessage(t *testing.T) {
 				d.send("other", 60)
 				d.pass(5 * time.Second)
 
-				// Each message of "other" is lost once, and each command also by the limited readers.
+				// Each message is lost once, and each command also by the limited readers.
 				if got, _ := d.countDropped("space"); got != d.Stats().Lost+readers*limit {
 					d.Errorf("%d pending messages were dropped, of which %d are distinct", got, d.Stats().Lost)
 				}
