@@ -62,7 +62,7 @@ type importer struct {
 	messages []*[messagePage]message     // see messageWithID
 	small    map[*message]*store.Message // see cacheSmall
 	backlogs int                         // how many have been begun
-	current  *backlog                    // receives the next Pending records; nil if they are skipped
+	current  *backlog                    // gets the next Pending records; nil if they are skipped
 	// the sessions that wait for importPostponed, at most MaxSessions
 	postponed []*backlog
 	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
