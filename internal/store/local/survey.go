@@ -59,12 +59,13 @@ type survey struct {
 
 // surveyor holds the sources from which a survey learns about the readers and their messages.
 type surveyor struct {
-	view      *sessionView
-	topics    *topicIndexes
-	now       func() int64
-	maxBytes  int64                         // Options.SurveyBytes
-	events    atomic.Pointer[store.Events]  // nil before Start
-	importing atomic.Pointer[runningImport] // nil unless an import is running
+	view           *sessionView
+	topics         *topicIndexes
+	now            func() int64
+	maxBytes       int64                         // Options.SurveyBytes
+	collectGarbage func()                        // may be nil; see Options.CollectGarbage
+	events         atomic.Pointer[store.Events]  // nil before Start
+	importing      atomic.Pointer[runningImport] // nil unless an import is running
 }
 
 // run marks the pending records in the lists of v, and fills in its results.
@@ -117,7 +118,13 @@ func (v *survey) eachReader(f func(*holder) error) error {
 			return err
 		}
 	}
+	var loaded int64
 	err = view.EachSession(snap, func(sess *store.Session) error {
+		loaded += sizeOfSession(sess)
+		if loaded > v.s.maxBytes && v.s.collectGarbage != nil {
+			loaded = 0
+			v.s.collectGarbage()
+		}
 		h := take(store.Backlog{Recipient: sess.Client})
 		h.limit = int64(v.limitOf(sess))
 		v.describeSession(h, sess, events)
@@ -127,6 +134,16 @@ func (v *survey) eachReader(f func(*holder) error) error {
 		err = cmp.Or(err, visit(take(who)))
 	}
 	return err
+}
+
+// sizeOfSession returns the approximate bytes that are allocated to survey a session.
+func sizeOfSession(sess *store.Session) int64 {
+	const subscriptionSize = 1024 // mostly for checking its permissions
+	n := holderSize + len(sess.Client)
+	for i := range sess.Subscriptions {
+		n += subscriptionSize + 2*len(sess.Subscriptions[i].Filter)
+	}
+	return int64(n)
 }
 
 // connectedReaders returns the readers that the view does not describe completely. The keys are
