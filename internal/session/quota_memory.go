@@ -30,7 +30,7 @@ func (c *Client) connectionSize(w *store.Will) int64 {
 func (in *receiver) sizeLocked() int64 {
 	const perAlias, perResumed = 16, 10
 	extra, qos2 := in.extra.get(), in.qos2.get()
-	aliases := extra.aliasBytes + extra.aliasBytes/8 + perAlias*len(extra.aliases) // the allocator rounds up
+	aliases := extra.aliasBytes*9/8 + perAlias*len(extra.aliases) // the allocator rounds up
 	return int64(aliases + qos2.received.Size() + perResumed*len(qos2.resumed))
 }
 

@@ -36,8 +36,8 @@ func (u *Usage) Ranking() (all []Holder) {
 	defer u.mu.Unlock()
 	heldBy := func(n name) int64 { return min(u.heldLocked(n.hash), u.total) }
 	slices.SortStableFunc(u.largest, func(a, b name) int { return cmp.Compare(heldBy(b), heldBy(a)) })
-	for _, n := range u.largest {
-		if held := heldBy(n); held > max(u.total/notable, 1) { // a user with a single unit is not to blame
+	for _, n := range u.largest { // a user with a single unit is not to blame
+		if held := heldBy(n); held > max(u.total/notable, 1) {
 			all = append(all, Holder{User: n.user, Percent: int(100 * held / u.total)})
 		}
 	}

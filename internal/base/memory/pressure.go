@@ -52,5 +52,5 @@ func (p *Pressure) CacheLimit(limit int64) int64 {
 	return limit
 }
 
-// Shrinkable returns how much of its size a cache with the given limit gives up at the level Shrink.
+// Shrinkable returns how much a cache with the given size and limit gives up at the level Shrink.
 func Shrinkable(size, limit int64) int64 { return max(size-limit/shrunkParts, 0) }

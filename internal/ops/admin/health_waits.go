@@ -77,7 +77,8 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 		p.Text += ", with a lag of " + plural(t.Lag, "log record")
 	}
 	if w := t.Publisher; w.Name != "" && t.isFallingBehind(now) && !t.isStalled(now) {
-		p.Text += fmt.Sprintf("; client %q publishes %d%% of its messages, about %.0f per second", truncate(w.Name), w.Percent, max(w.Rate, 1))
+		p.Text += fmt.Sprintf("; client %q publishes %d%% of its messages, about %.0f per second",
+			truncate(w.Name), w.Percent, max(w.Rate, 1))
 		hint = withPublisherRemedy(hint, w)
 	}
 	if t.Err != nil {
@@ -88,8 +89,8 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 	return p.WithHint(hint).WithLink(t.link()).About(t.culprit())
 }
 
-// floodRate is the number of messages per second from which one client is more likely to be at fault
-// than a subscriber that cannot keep up with it.
+// floodRate is the number of messages per second from which one client is more likely to be at
+// fault than a subscriber that cannot keep up with it.
 const floodRate = 100
 
 // withPublisherRemedy adds a remedy for the publisher of most of a slow subscriber's messages, if

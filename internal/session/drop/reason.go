@@ -36,7 +36,9 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"connection full", "the client is reading too slowly, so the QoS 0 message was dropped",
 		"publish and subscribe with QoS 1, so that messages wait",
 	},
-	Expired: {"expired", "the message has expired", "publish with a longer Message Expiry Interval, or raise maxMessageExpiry if it is set"},
+	Expired: {
+		"expired", "the message has expired", "publish with a longer Message Expiry Interval, or raise maxMessageExpiry if it is set",
+	},
 	TooLarge: {
 		"too large for the client", "the message exceeds the client's Maximum Packet Size",
 		"raise the client's Maximum Packet Size, or publish smaller messages",

@@ -28,8 +28,8 @@ type ownUse struct {
 	largest fair.Holder
 }
 
-// DiskHolder explains a shortage of disk space, without any I/O. The result is kept up to date while
-// Stats.NearlyFull or Stats.Full is set.
+// DiskHolder explains a shortage of disk space, without any I/O. The result is kept up to date
+// while Stats.NearlyFull or Stats.Full is set.
 func (s *Store) DiskHolder() fair.Holder { return s.reclaimer.explainShortage() }
 
 // explainShortage may be called by any goroutine.
@@ -82,12 +82,12 @@ func (r *reclaimer) room() int64 {
 // sampleRoom updates usualRoom. The sizes alone cannot tell who has filled a disk, because most of
 // it may always have belonged to the operating system.
 func (r *reclaimer) sampleRoom() {
-	isFirst, isShort := r.nextRoomSample.IsZero(), r.ledger.IsFull() || r.nearlyFull.Load()
-	if isShort || time.Now().Before(r.nextRoomSample) {
+	if r.ledger.IsFull() || r.nearlyFull.Load() || time.Now().Before(r.nextRoomSample) {
 		return
 	}
 	room := r.room()
-	if usual := r.usualRoom.Load(); !isFirst {
+	if !r.nextRoomSample.IsZero() { // otherwise usualRoom is a guess
+		usual := r.usualRoom.Load()
 		room = max(room, usual-(usual-room)/roomSamples)
 	}
 	r.usualRoom.Store(room)
@@ -101,8 +101,8 @@ func (r *reclaimer) guessRoom() {
 	}
 }
 
-// refreshOwnUse takes a census for the reports, with at most 2% of the reclaimer's time. isNew means
-// that the problem is about to be reported for the first time.
+// refreshOwnUse takes a census for the reports, with at most 2% of the reclaimer's time. isNew
+// means that the problem is about to be reported for the first time.
 func (r *reclaimer) refreshOwnUse(isNew bool) {
 	const interval = time.Second
 	began := time.Now()
@@ -117,7 +117,7 @@ func (r *reclaimer) refreshOwnUse(isNew bool) {
 func (r *reclaimer) describeOwnUse(c *census) *ownUse {
 	_, delayed := r.log.CountDelayed()
 	retained := r.view.retainedBytes.Load()
-	sessions := max(view.SessionBytes(r.view.db)-delayed, 0) // a delayed message is a hidden session
+	sessions := max(view.SessionBytes(r.view.db)-delayed, 0) // delayed messages are sessions too
 	pending, largestInView := c.backlog.all.Total(), max(retained, delayed, sessions)
 
 	h := c.total.all.Largest(diskResource)
@@ -164,7 +164,8 @@ func (r *reclaimer) describeBacklogs(largest []store.Backlog, pending int64, pub
 	}
 
 	name := largest[0].Recipient
-	switch head, _ := view.HeadOf(r.view.db, name); { // without it, the remedy is less precise
+	head, _ := view.HeadOf(r.view.db, name) // without it, the remedy is less precise
+	switch {
 	case largest[0].IsGroup:
 		remedy = fmt.Sprintf("connect more members of group %.100q to read its backlog", name)
 	case store.KindOf(name).IsConsumer():

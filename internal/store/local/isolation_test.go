@@ -377,7 +377,8 @@ func TestOtherProgramsAreBlamedForTheirFiles(t *testing.T) {
 				d.pass(2 * time.Minute)
 
 				got, stats := d.DiskHolder().String(), d.Stats()
-				if (!stats.Full && !stats.NearlyFull) || !strings.Contains(got, c.want) || strings.Contains(got, "pump") != (c.want == backlog) {
+				isShort, namesUser := stats.Full || stats.NearlyFull, strings.Contains(got, "pump")
+				if !isShort || !strings.Contains(got, c.want) || namesUser != (c.want == backlog) {
 					d.Errorf("with %d bytes free, the cause is %q, want %q", stats.DiskFree, got, c.want)
 				}
 			})
