@@ -1,10 +1,8 @@
 package fair
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 )
 
 // Holder says who has filled a resource. It is zero if nobody stands out.
@@ -19,29 +17,19 @@ type Holder struct {
 }
 
 // Largest returns the user that holds most of the resource with the given name. u may be nil.
-func (u *Usage) Largest(resource string) Holder {
-	if all := u.Ranking(); len(all) > 0 {
-		all[0].Resource = resource
-		return all[0]
-	}
-	return Holder{}
-}
-
-// Ranking returns the few users that hold a notable part, the largest first. u may be nil.
-func (u *Usage) Ranking() (all []Holder) {
+func (u *Usage) Largest(resource string) (h Holder) {
 	if u == nil {
-		return nil
+		return h
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	heldBy := func(n name) int64 { return min(u.heldLocked(n.hash), u.total) }
-	slices.SortStableFunc(u.largest, func(a, b name) int { return cmp.Compare(heldBy(b), heldBy(a)) })
-	for _, n := range u.largest { // a user with a single unit is not to blame
-		if held := heldBy(n); held > max(u.total/notable, 1) {
-			all = append(all, Holder{User: n.user, Percent: int(100 * held / u.total)})
+	most := max(u.total/notable, 1) // a user with a single unit is not to blame
+	for _, n := range u.largest {
+		if held := min(u.heldLocked(n.hash), u.total); held > most {
+			most, h = held, Holder{User: n.user, Percent: int(100 * held / u.total), Resource: resource}
 		}
 	}
-	return all
+	return h
 }
 
 // String returns "" if h names neither a cause nor a user.

@@ -152,3 +152,31 @@ func TestProcessIgnoresGarbage(t *testing.T) {
 		t.Errorf("%d, %d and %d MiB before, with and after a buffer of 64 MiB", before/mib, during/mib, after/mib)
 	}
 }
+
+func TestPassingPeaksRefuseNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p Pressure
+		var used atomic.Int64
+		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return used.Load() }, func(Level, Level, int64) {})
+		for _, step := range []struct {
+			percent int64
+			after   time.Duration
+			want    Level
+		}{
+			{78, time.Second, Shrink},
+			{66, 100 * time.Millisecond, Shrink},
+			{100, 100 * time.Millisecond, Slow},
+			{66, 100 * time.Millisecond, Shrink},
+			{90, 500 * time.Millisecond, Slow},
+			{90, 600 * time.Millisecond, Refuse}, // this one lasts
+			{66, 100 * time.Millisecond, Shrink},
+			{fullPercent, 100 * time.Millisecond, Refuse},
+		} {
+			used.Store(step.percent * mib)
+			<-time.After(step.after)
+			if p.Level() != step.want {
+				t.Fatalf("at %d%%, the level is %d, want %d", step.percent, p.Level(), step.want)
+			}
+		}
+	})
+}

@@ -1,7 +1,7 @@
 // Package memory owns the memory budget of a broker. It finds out how much memory the machine
 // offers (machine.go), divides a limit among the buffers and caches (budget.go), and tells the
 // components when the process is close to that limit anyway (pressure.go, watch.go). It also
-// divides the free memory among the users (users.go).
+// divides the free memory among the users (users.go), and names large connections (large.go).
 package memory
 
 import "sync/atomic"

@@ -1,8 +1,6 @@
 package memory
 
 import (
-	"fmt"
-	"strings"
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
@@ -13,60 +11,69 @@ import (
 // and the Meter only supplies the rest of the heap.
 
 const (
-	// lastingSamples is about how many fresh samples it takes for a higher use to count. They are
+	// lastingSamples is about how many quiet samples it takes for a higher use to count. They are
 	// at least a second apart.
-	lastingSamples = 16
-	// largeConnection is the size from which a connection is worth naming. It takes 300 filters.
-	largeConnection = 256 << 10
+	lastingSamples = 8
+	// A sample is quiet if the use has varied by less than one part in quietParts of the ceiling
+	// since the previous fresh sample.
+	quietParts = 48
+	// The caches of a store take at most one part in storeParts of the ceiling.
+	storeParts = 6
 )
 
 // userMemory divides the memory below the level Slow among the users.
 type userMemory struct {
 	usage   fair.Usage
-	large   fair.Usage   // the part of usage that large connections hold, by client ID
+	large   largeConnections
 	ceiling atomic.Int64 // the use at which Slow ends, or 0 if nobody watches the memory
 	rest    atomic.Int64 // the lasting use that counts against no user
 
-	// The amounts at the last fresh sample. Only Watch uses them.
-	last struct{ transient, rest, usage int64 }
+	// Only Watch uses the remaining fields.
+	transient       int64                       // Pressure.Transient at the last fresh sample
+	lowest, highest int64                       // the samples of the rest since then
+	known           struct{ rest, usage int64 } // at the last sample that could be trusted
 }
 
 // sample reads the meter, and updates the rest.
 //
-// Traffic takes memory that no gauge shows. It only ever adds to a sample, so the rest follows the
-// low samples at once, and the high ones only if they last. However, a user's growth also fills the
-// caches of the store, so the rest may always rise by as much as the users have grown.
+// Traffic and background work also take memory that no gauge shows. They only ever add to a sample,
+// and they make it vary. The rest therefore follows a low sample at once, but rises only while the
+// use is quiet.
 func (p *Pressure) sample(meter Meter, fresh bool) (used int64) {
 	u := &p.users
 	if fresh && p.Transient != nil { // a buffer is in the sample only if it outlasts the collection
 		before := p.Transient()
 		used = meter(true)
-		u.last.transient = min(before, p.Transient())
+		u.transient = min(before, p.Transient())
 	} else {
 		used = meter(fresh)
 	}
 
-	rest, usage := u.rest.Load(), u.usage.Total()
-	seen, withGrowth := used-u.last.transient-usage, u.last.rest+usage-u.last.usage
+	ceiling, rest, usage := u.ceiling.Load(), u.rest.Load(), u.usage.Total()
+	seen := used - u.transient - usage
+	u.lowest, u.highest = min(u.lowest, seen), max(u.highest, seen)
 	switch {
-	case u.ceiling.Load() == 0:
+	// A stale sample can be too low, because it lacks what the users have taken since.
+	case ceiling == 0, fresh && seen <= rest:
 		rest = seen
-	case fresh:
-		rest = min(seen, max(withGrowth, rest+(seen-rest)/lastingSamples))
-	default: // it lacks what the users have taken since the last collection, so it may be too low
-		rest = max(rest, min(seen, withGrowth))
+		u.known.rest, u.known.usage = rest, usage
+	case fresh && u.highest-u.lowest < ceiling/quietParts:
+		rest += (seen - rest) / lastingSamples
+		u.known.rest, u.known.usage = rest, usage
+	default: // the users' growth also fills the caches of the store, and that cannot wait for quiet
+		rest = max(rest, min(seen, u.known.rest+min(usage-u.known.usage, ceiling/storeParts)))
 	}
 
 	u.rest.Store(rest)
 	if fresh {
-		u.last.rest, u.last.usage = rest, usage
+		u.lowest, u.highest = seen, seen
 	}
 	return used
 }
 
 // isDoubtful reports whether a sample differs so much from the prediction that a fresh one is due.
 func (u *userMemory) isDoubtful(used int64) bool {
-	predicted := u.rest.Load() + u.last.transient + u.usage.Total()
+	predicted := u.rest.Load() + u.transient + u.usage.Total()
 	return max(used-predicted, predicted-used) > u.free()/4
 }
 
@@ -80,16 +87,7 @@ func (p *Pressure) Charge(user, client string, from, to int64) {
 		return
 	}
 	p.users.usage.Add(user, to-from)
-	if n := ifLarge(to) - ifLarge(from); n != 0 {
-		p.users.large.Add(client, n)
-	}
-}
-
-func ifLarge(size int64) int64 {
-	if size < largeConnection {
-		return 0
-	}
-	return size
+	p.users.large.resize(client, from, to)
 }
 
 // CheckShare returns an error that wraps fair.ErrShare if a user may not take n more bytes.
@@ -122,14 +120,6 @@ func (p *Pressure) LargestUser() fair.Holder {
 		return fair.Holder{}
 	}
 
-	var names []string
-	for _, client := range u.large.Ranking() {
-		names = append(names, fmt.Sprintf("%.100q", client.User))
-	}
-	if large := u.large.Total(); len(names) > 0 && large > u.ceiling.Load()/4 {
-		h.Cause = fmt.Sprintf("%d MB are held for the subscriptions, topic aliases and unreleased QoS 2 messages of large connections, "+
-			"led by %s", large/mib, strings.Join(names[:min(len(names), 3)], ", "))
-		h.Remedy = "disconnect those clients (rocketmqtt clients disconnect ID) and make them need less, or raise memoryLimit"
-	}
+	h.Cause, h.Remedy = u.large.explain(u.ceiling.Load() / 4)
 	return h
 }

@@ -60,7 +60,7 @@ func TestShareCountsOnlyWhatLasts(t *testing.T) {
 		transient   bool
 		least, most int64 // the share
 	}{
-		"bursts of traffic":    {extra: func(s int64) int64 { return min(s%4, 1) * 40 }, least: 28, most: 40},
+		"endless traffic":      {extra: func(s int64) int64 { return 20 + s%3*10 }, least: 40, most: 40},
 		"buffers and caches":   {extra: func(int64) int64 { return 40 }, transient: true, least: 40, most: 40},
 		"a large list of bans": {extra: func(int64) int64 { return 40 }, least: 8, most: 12},
 	} {
@@ -96,12 +96,13 @@ func TestShareIncludesWhatGrowthCauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Pressure{IsolateUsers: true}
 		var held atomic.Int64
-		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return 25*mib + 2*held.Load() }, func(Level, Level, int64) {})
+		meter := func(bool) int64 { return 25*mib + held.Load() + min(held.Load(), 12*mib) }
+		go p.Watch(t.Context(), 100*mib, meter, func(Level, Level, int64) {})
 		for time.Sleep(time.Second); p.CheckShare("pump", mib) == nil; time.Sleep(20 * time.Millisecond) {
 			p.Charge("pump", "id", held.Load(), held.Add(mib))
 		}
 		time.Sleep(time.Second)
-		if p.Level() >= Slow || held.Load() < 20*mib {
+		if p.Level() >= Slow || held.Load() < 28*mib || held.Load() > 32*mib {
 			t.Errorf("the user holds %d MiB, and the level is %d", held.Load()/mib, p.Level())
 		}
 	})

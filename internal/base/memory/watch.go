@@ -17,6 +17,10 @@ const (
 	// regrowAfter is how long the use must stay low before the caches may grow again. Shrinking
 	// them lowers the use, so they would otherwise be emptied and filled in turn.
 	regrowAfter = 30 * time.Second
+	// A collection counts all that is allocated while it runs, so heavy traffic makes a small heap
+	// seem full now and then. For peakTime after such a peak has passed, nobody is refused below
+	// fullPercent, which is about where the process would exceed its limit.
+	peakTime, fullPercent = time.Second, 110
 	// fastestGrowth is the rate in bytes per second at which samples are still frequent enough.
 	fastestGrowth = 500 * mib
 )
@@ -58,7 +62,8 @@ func Process(fresh bool) int64 {
 // Watch keeps the level up to date until ctx is done, and calls changed after each change. heap is
 // Budget.Heap.
 func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
-	var lastHigh, nextFresh time.Time
+	var lastHigh, lastPeak, nextFresh time.Time
+	var percent int64
 	isDoubtful := p.IsolateUsers
 	for {
 		// A broker that refuses work allocates little, so no collection might show that the cause
@@ -72,8 +77,15 @@ func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed f
 		p.users.ceiling.Store(heap * (slowPercent - hysteresis) / 100) // the rest is known now
 		isDoubtful = p.IsolateUsers && p.users.isDoubtful(used)
 
-		percent := 100 * used / heap
+		previous := percent
+		percent = 100 * used / heap
+		if percent < slowPercent && percent <= previous-hysteresis {
+			lastPeak = now
+		}
 		to := max(levelAt(percent), min(from, levelAt(percent+hysteresis)))
+		if to > from && percent < fullPercent && now.Sub(lastPeak) < peakTime {
+			to = min(to, Slow)
+		}
 		if to > Normal {
 			lastHigh = now
 		} else if from > Normal && now.Sub(lastHigh) < regrowAfter {
