@@ -84,13 +84,3 @@ func (n *Node) hasRoomFor(payload []byte, canWait bool) bool {
 	s := n.serving.Load()
 	return s == nil || s.HasRoomFor(payload, canWait)
 }
-
-// garbageCollector returns local.Options.CollectGarbage. A larger heap has room for the garbage,
-// and takes too long to collect.
-func (n *Node) garbageCollector() func() {
-	const smallHeap = 64 << 20
-	if n.control.Memory == nil || n.cfg.MemoryBudget().Heap >= smallHeap {
-		return nil
-	}
-	return func() { n.control.Memory(true) }
-}

@@ -207,7 +207,7 @@ func localOptions(n *Node) local.Options {
 		LendBytes:      store.MaxLentPayload,
 
 		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
-		SurveyBytes: budget.Survey, CollectGarbage: n.garbageCollector(),
+		SurveyBytes: budget.Survey,
 		// Three batches can be in flight, and the view copies the retained messages of one twice.
 		BatchBytes: budget.Batch / 2,
 

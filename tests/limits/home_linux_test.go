@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -65,45 +66,56 @@ func sendAndAwait(c *wire.Conn, messages ...wire.Packet) error {
 
 // If a few connections take the memory, status names them, and its first remedy ends the shortage.
 func TestMemoryBlame(t *testing.T) {
-	for name, hoard := range map[string]func(*wire.Conn) error{
-		"long topic aliases": func(c *wire.Conn) error {
-			var all []wire.Packet
-			for i := range uint16(32) {
-				name := fmt.Appendf(nil, "pump/%d/%s", i, strings.Repeat("x", 65_000))
-				all = append(all, &mqtt.Publish{QoS: 1, PacketID: i + 1, TopicAlias: i + 1, Topic: name})
-			}
-			return sendAndAwait(c, all...)
-		},
-		"unreleased QoS 2 messages": leaveUnreleased,
-	} {
+	type hoarding struct {
+		version mqtt.Version
+		clients int // enough for 18 MB
+		hoard   func(*wire.Conn) error
+	}
+	cases := map[string]hoarding{"long topic aliases": {mqtt.V5, 8, assignLongAliases}}
+	if testutil.Long { // it takes two million messages, and MQTT 3 has no limit for them
+		cases["unreleased QoS 2 messages"] = hoarding{mqtt.V311, 36, leaveUnreleased}
+	}
+
+	for name, c := range cases {
 		for _, isolation := range []string{"isolateUsers=true", "isolateUsers=false"} {
 			t.Run(name+", "+isolation, func(t *testing.T) {
 				b := start(t, fmt.Sprint("memoryLimit=", smallLimit), isolation, "flushDiskType=ASYNC_FLUSH")
 				// They connect first, because with isolateUsers their user's share would stop them.
 				var hoarders []*mqtttest.Client
-				for i := range 60 {
-					hoarders = append(hoarders, mqtttest.Connect(t, b.TCP, hello(mqtt.V5, fmt.Sprint("pump-", i))))
+				for i := range c.clients {
+					hoarders = append(hoarders, mqtttest.Connect(t, b.TCP, hello(c.version, fmt.Sprint("pump-", i))))
 				}
-				for i := 0; !strings.Contains(b.Log(), "memory is short"); i++ {
-					testutil.Must(t, hoard(hoarders[i].Conn))
+				for _, hoarder := range hoarders {
+					testutil.Must(t, c.hoard(hoarder.Conn))
 				}
 
-				named := regexp.MustCompile(`(?s)MemoryShort.*led by "(pump-\d+)".*Remedy +disconnect those clients`)
-				status := b.Diagnose("status")
-				if !named.MatchString(status) {
-					t.Fatalf("status names no client:\n%s", status)
-				}
+				named := regexp.MustCompile(`led by "pump-(\d+)".*\n +Remedy +disconnect those clients`)
+				testutil.Eventually(t, "status names a client", func() bool { return named.MatchString(b.Diagnose("status")) })
+				disconnected := map[int]bool{} // their memory is freed a moment later
 				testutil.Eventually(t, "disconnecting the named clients ends the shortage", func() bool {
 					status := b.Diagnose("status")
 					if m := named.FindStringSubmatch(status); m != nil {
-						b.Run("clients", "disconnect", m[1], "--yes")
+						if i, _ := strconv.Atoi(m[1]); !disconnected[i] {
+							disconnected[i] = true
+							b.Run("clients", "disconnect", "pump-"+m[1], "--yes")
+							hoarders[i].Drop()
+						}
 					}
-					return !strings.Contains(status, "MemoryShort")
+					meter, _, err := mqtttest.Open(b.TCP, hello(mqtt.V5, "meter"))
+					return err == nil && meter.Close() == nil && !strings.Contains(status, "MemoryShort")
 				})
-				mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "meter")).Subscribe("meter", 1)
 			})
 		}
 	}
+}
+
+func assignLongAliases(c *wire.Conn) error {
+	var all []wire.Packet
+	for i := range uint16(32) {
+		name := fmt.Appendf(nil, "pump/%d/%s", i, strings.Repeat("x", 65_000))
+		all = append(all, &mqtt.Publish{QoS: 1, PacketID: i + 1, TopicAlias: i + 1, Topic: name})
+	}
+	return sendAndAwait(c, all...)
 }
 
 // leaveUnreleased publishes a QoS 2 message with each packet ID, and never sends PUBREL.

@@ -196,7 +196,6 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.delivered.Store(s.next.Load())
-	s.surveyor.collectGarbage = s.opts.CollectGarbage
 	s.surveyor.view, s.surveyor.topics, s.surveyor.now, s.surveyor.maxBytes = s.view, &s.topics, s.now, s.opts.SurveyBytes
 	s.reclaimer = newReclaimer(s)
 	if err := s.openIndexes(); err != nil {

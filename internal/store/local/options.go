@@ -41,10 +41,6 @@ type Options struct {
 	// SurveyBytes is the memory for the readers whose pending messages one scan of the log finds.
 	// More readers take several scans. The default is 32 MiB.
 	SurveyBytes int64
-	// CollectGarbage, if not nil, is called whenever a survey has allocated about SurveyBytes.
-	// A survey makes garbage so fast that a collection which runs beside it finds much of that
-	// still alive, and a small heap then seems to be full.
-	CollectGarbage func()
 	// IndexMemoryBytes sets index.Options.MemtableBytes.
 	IndexMemoryBytes int64
 	// Pressure shrinks the cache of the newest messages. It may be nil.

@@ -323,12 +323,13 @@ func messageExpires(h *header, body []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(body))
 }
 
+// A lookup in the topic index costs as much as matching or reading this much of a segment.
+const recordsPerLookup, bytesPerLookup = 16, 8 << 10
+
 // candidates returns offset ranges that cover all pending records of a list. For a segment it uses
 // the topic index, unless the set is so large that reading the whole segment is cheaper. However
 // many sets a survey needs, a segment therefore costs no more than one lookup for each claim.
 func (set *pendingSet) candidates(x *index.Index, l *recordList) (all []index.Range) {
-	// A lookup costs as much as matching this many records, or as reading this many bytes.
-	const recordsPerLookup, bytesPerLookup = 16, 8 << 10
 	whole := l.offsets
 	if l.isKept {
 		return []index.Range{whole}

@@ -54,18 +54,19 @@ type survey struct {
 	unread  unreadReaders
 	dropped dropTally // only while deleting
 	set     *pendingSet
-	newest  int64 // the highest offset at which the backlog of a connected reader begins
+	lookups int64         // the filters in all scans so far
+	topics  *topicSummary // nil until it is worth its cost
+	newest  int64         // the highest offset at which the backlog of a connected reader begins
 }
 
 // surveyor holds the sources from which a survey learns about the readers and their messages.
 type surveyor struct {
-	view           *sessionView
-	topics         *topicIndexes
-	now            func() int64
-	maxBytes       int64                         // Options.SurveyBytes
-	collectGarbage func()                        // may be nil; see Options.CollectGarbage
-	events         atomic.Pointer[store.Events]  // nil before Start
-	importing      atomic.Pointer[runningImport] // nil unless an import is running
+	view      *sessionView
+	topics    *topicIndexes
+	now       func() int64
+	maxBytes  int64                         // Options.SurveyBytes
+	events    atomic.Pointer[store.Events]  // nil before Start
+	importing atomic.Pointer[runningImport] // nil unless an import is running
 }
 
 // run marks the pending records in the lists of v, and fills in its results.
@@ -118,13 +119,7 @@ func (v *survey) eachReader(f func(*holder) error) error {
 			return err
 		}
 	}
-	var loaded int64
 	err = view.EachSession(snap, func(sess *store.Session) error {
-		loaded += sizeOfSession(sess)
-		if loaded > v.s.maxBytes && v.s.collectGarbage != nil {
-			loaded = 0
-			v.s.collectGarbage()
-		}
 		h := take(store.Backlog{Recipient: sess.Client})
 		h.limit = int64(v.limitOf(sess))
 		v.describeSession(h, sess, events)
@@ -134,16 +129,6 @@ func (v *survey) eachReader(f func(*holder) error) error {
 		err = cmp.Or(err, visit(take(who)))
 	}
 	return err
-}
-
-// sizeOfSession returns the approximate bytes that are allocated to survey a session.
-func sizeOfSession(sess *store.Session) int64 {
-	const subscriptionSize = 1024 // mostly for checking its permissions
-	n := holderSize + len(sess.Client)
-	for i := range sess.Subscriptions {
-		n += subscriptionSize + 2*len(sess.Subscriptions[i].Filter)
-	}
-	return int64(n)
 }
 
 // connectedReaders returns the readers that the view does not describe completely. The keys are
@@ -201,7 +186,8 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 		from := max(cursor, offsetIn(start, 0))
 		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
 		case shared:
-		case sub.QoS == 0 || from >= v.end: // QoS 0 is only delivered live, so it has no backlog.
+		// QoS 0 is only delivered live, so it has no backlog.
+		case sub.QoS == 0 || from >= v.end || !v.topics.mayMatch(sub.Filter):
 			v.subscribe(h, from, nil)
 		case events.Narrow == nil:
 			v.subscribe(h, from, nil, sub.Filter)
@@ -243,7 +229,25 @@ func (v *survey) add(h *holder) error {
 	if v.set.size <= v.s.maxBytes {
 		return nil
 	}
-	return v.scan()
+	v.lookups += int64(len(v.set.interests))
+	if err := v.scan(); err != nil || v.topics != nil {
+		return err
+	}
+
+	// More readers may follow. A summary reads all segments once, so it is made when the scans have
+	// cost about as much.
+	var size int64
+	for _, l := range v.segments {
+		size += l.size
+	}
+	var err error
+	if size <= v.lookups*bytesPerLookup {
+		v.topics, err = v.summarizeTopics()
+	}
+	if errors.Is(err, kv.Stop) {
+		return nil
+	}
+	return err
 }
 
 // scan marks the messages of the readers that have been added since the last scan.

@@ -95,3 +95,30 @@ func TestSmallSurveysCountEveryDeletedPendingMessage(t *testing.T) {
 		})
 	}
 }
+
+// The many filters that match nothing make the survey summarize the topics before it gets to the
+// sessions that have messages.
+func TestSummarizedTopicsKeepPendingMessages(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{RetentionBytes: 4 << 20, SurveyBytes: 8 << 10}, func(d *device) {
+		for i := range 1000 {
+			subscribeOffline(d.T, d.Store, fmt.Sprint("a", i), fmt.Sprint("old/", i))
+		}
+		long := strings.Repeat("x", 300)
+		filterOf := map[string]string{"a/b": "a/b", "c": "c/#", "d/e/f": "d/+/f", "/g": "/+", "h/i/j": "+/i/j", long + "/k": long + "/#"}
+		var from store.Position
+		for name, filter := range filterOf {
+			from = subscribeOffline(d.T, d.Store, "sleeper of "+name, filter)
+		}
+		for name := range filterOf {
+			d.send(name, 1)
+		}
+		d.send("other", 100)
+		d.pass(5 * time.Second)
+
+		for name := range filterOf {
+			if got := len(readAll(d.T, d.Store, from, name)); got != 1 || d.Stats().Kept != int64(len(filterOf)) {
+				d.Errorf("%.20s has %d messages, and %d are kept in all", name, got, d.Stats().Kept)
+			}
+		}
+	})
+}
