@@ -49,7 +49,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"Notices":    "several",
 		"Settings":   "all",
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
-		"HTTP.Dial":                   "node.Host",
+		"HTTP.Dial": "node.Host", "HTTP.MaxCached": "memoryLimit",
 		"Auth.Functions.Authenticate": "Options.Functions", "Auth.Functions.Authorize": "Options.Functions",
 		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
 		"TLS.SkipClientCert": "listener.NAME.caForChainOnly", "Connections.MaxPacketIsDirective": "Options.Base",
