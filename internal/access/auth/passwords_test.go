@@ -316,11 +316,16 @@ func TestBurstOfLoginsHashesOnce(t *testing.T) {
 		f := NewPasswordFile(users)
 		f.hashing = throttle.NewSemaphore(1, 10)
 		f.hashing.Enter(time.Time{})
+		var done []chan struct{}
 		for i, password := range []string{"s3cret", "s3cret", "wrong", "s3cret"} {
+			earlier, own := done, make(chan struct{})
+			done = append(done, own)
 			go func() {
+				defer close(own)
 				r := &Request{HasUsername: true, Username: "ann", HasPassword: true, Password: []byte(password)}
 				r.Gone = func() bool {
 					if i > 0 { // from now on, hashing the right password would fail
+						<-earlier[i-1]
 						users.users["ann"].text = other.users["ann"].text
 					}
 					return false

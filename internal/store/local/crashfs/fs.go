@@ -132,14 +132,16 @@ func (f *FS) Limit(bytes int64) {
 
 // Occupy writes a file of the given size, or as much of it as fits, as another program would.
 func (f *FS) Occupy(name string, bytes int64) error {
-	if usage, err := f.GetDiskUsage(name); err == nil {
-		bytes = min(bytes, int64(usage.AvailBytes))
-	}
 	file, err := f.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(make([]byte, bytes))
+	for block := make([]byte, 64<<10); bytes > 0 && err == nil; bytes -= int64(len(block)) {
+		_, err = file.Write(block)
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		err = nil
+	}
 	return errors.Join(err, file.Close())
 }
 
