@@ -128,7 +128,9 @@ func (s *Store) admitSmallUserLocked(c *charge, n int64) bool {
 	free := max(d.census.free-d.grown-d.shrunk, u.Available()-u.Reserve, u.Reserve/littleParts)
 	usage := &d.holdingsFor(c).all
 	held, little := usage.Held(c.user), free/littleParts
-	if held > little || n > fair.Room(held, free) {
+	// Before the first census, the user may hold everything, so only the smallest amounts pass.
+	isUnknown := d.isGuess && held+n > u.Reserve/littleParts/littleParts
+	if isUnknown || held > little || n > fair.Room(held, free) {
 		return false
 	}
 

@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // ErrCrashed is returned by every operation after a crash.
@@ -139,7 +141,7 @@ func (f *FS) Occupy(name string, bytes int64) error {
 	for block := make([]byte, 64<<10); bytes > 0 && err == nil; bytes -= int64(len(block)) {
 		_, err = file.Write(block)
 	}
-	if errors.Is(err, syscall.ENOSPC) {
+	if errno.IsNoSpace(err) {
 		err = nil
 	}
 	return errors.Join(err, file.Close())
