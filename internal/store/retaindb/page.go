@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -35,10 +36,10 @@ func FindRetained(
 	db *pebble.DB, kind byte, filter, after string, maxBytes int, decode DecodeRetained,
 ) (recs []store.Record, next string, err error) {
 	p := page{left: maxBytes, decode: decode}
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
-	if err == nil {
-		next, err = walkTopics(it, kind, filter, after, pageSteps, p.addMessage)
-		err = errors.Join(err, it.Close())
+	if after == "" && filter != store.AllRetained && !topic.HasWildcard(filter) {
+		err = p.lookUp(db, TopicKey(kind, filter))
+	} else {
+		next, err = p.search(db, kind, filter, after)
 	}
 	if err != nil {
 		return nil, after, fmt.Errorf("read retained messages: %w", err)
@@ -54,6 +55,29 @@ type page struct {
 	// piece is the current buffer for copies of values. The first one is sized exactly for its
 	// value, because most pages hold a single message.
 	piece []byte
+}
+
+// lookUp adds the message of one topic. Unlike a search, it can use the Bloom filters. Otherwise, a
+// subscription would read the next topic's message, which may be a large picture, from each table.
+func (p *page) lookUp(db *pebble.DB, key []byte) error {
+	value, done, err := db.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = p.addMessage(value)
+	return errors.Join(err, done.Close())
+}
+
+func (p *page) search(db *pebble.DB, kind byte, filter, after string) (next string, err error) {
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
+	if err != nil {
+		return "", err
+	}
+	next, err = walkTopics(it, kind, filter, after, pageSteps, p.addMessage)
+	return next, errors.Join(err, it.Close())
 }
 
 // addMessage adds the message in value to the page, unless the page is full. The first message

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // retain returns a database that holds the values, in order, under subtopics of "a".
@@ -78,5 +78,29 @@ func TestPageDoesNotAllocatePerMessage(t *testing.T) {
 	})
 	if allocations > messages/20 {
 		t.Errorf("%v allocations for %d messages", allocations, messages)
+	}
+}
+
+// A device's SUBSCRIBE must not cost more because a camera keeps replacing a retained picture.
+func TestTopicIsFoundWithoutReadingItsNeighbors(t *testing.T) {
+	opts := &pebble.Options{FS: vfs.NewMem(), DisableAutomaticCompactions: true}
+	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	db, err := pebble.Open("", opts)
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, db.Close()) })
+	picture := bytes.Repeat([]byte{1}, 500_000)
+	for name, value := range map[string][]byte{"attic": {1}, "camera": picture, "door": {2}} {
+		testutil.Must(t, db.Set(TopicKey('r', name), value, pebble.NoSync))
+	}
+	testutil.Must(t, db.Flush())
+
+	for filter, want := range map[string]int{"bell": 0, "door": 1} {
+		recs, next, err := FindRetained(db, 'r', filter, "", 1000, decodePayload)
+		if err != nil || len(recs) != want || next != "" {
+			t.Errorf("%s: %d messages, next page %q, error %v; want %d messages", filter, len(recs), next, err, want)
+		}
+	}
+	if m := db.Metrics(); m.Filter.Hits == 0 {
+		t.Errorf("no Bloom filter has saved a read: %+v", m.Filter)
 	}
 }

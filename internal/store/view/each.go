@@ -13,6 +13,7 @@ import (
 // them, except that Inflight is unordered. It skips delayed messages. r should be a snapshot.
 func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 	var w *sessionState
+	var scratch []store.Subscription // growing a list for each session would double the garbage
 	finish := func() error {
 		if w == nil {
 			return nil
@@ -20,6 +21,8 @@ func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 		if err := w.progress.resolve(r, &w.head); err != nil {
 			return err
 		}
+		scratch = w.session.Subscriptions
+		w.session.Subscriptions = append([]store.Subscription(nil), scratch...)
 		return f(w.load())
 	}
 	stopped := false
@@ -30,7 +33,7 @@ func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 				stopped = true
 				return err
 			}
-			w = &sessionState{session: store.Session{Client: string(name)}}
+			w = &sessionState{session: store.Session{Client: string(name), Subscriptions: scratch[:0]}}
 		}
 		return w.decodePart(rest, value)
 	}
