@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"context"
 	"math"
 	"os"
 	"runtime"
@@ -110,37 +109,63 @@ func TestSharesFit(t *testing.T) {
 }
 
 func TestWatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		var p Pressure
-		var used, collected atomic.Int64
-		go p.Watch(ctx, 100*mib, func(fresh bool) int64 {
-			if fresh || used.Load() > collected.Load() { // only growth causes collections
-				collected.Store(used.Load())
-			}
-			return collected.Load()
-		}, func(Level, Level, int64) {})
-		for _, step := range []struct {
-			percent int64
-			after   time.Duration
-			want    Level
-		}{
+	type step struct {
+		percent int64
+		after   time.Duration
+		want    Level
+	}
+	const moment = 100 * time.Millisecond
+	for name, steps := range map[string][]step{
+		"steady use": {
 			{69, time.Second, Normal},
-			{70, 100 * time.Millisecond, Shrink},
-			{90, 100 * time.Millisecond, Refuse},
+			{70, moment, Shrink},
+			{90, moment, Refuse},
 			{85, 2 * time.Second, Refuse},
 			{80, 2 * time.Second, Slow},
 			{10, 2 * time.Second, Shrink},
 			{10, regrowAfter, Normal},
-		} {
-			used.Store(step.percent * mib)
-			<-time.After(step.after)
-			if p.Level() != step.want {
-				t.Fatalf("at %d%%, the level is %d, want %d", step.percent, p.Level(), step.want)
-			}
-		}
-	})
+		},
+		"passing peaks refuse nobody": {
+			{78, time.Second, Shrink},
+			{66, time.Second, Shrink},
+			{100, moment, Slow},
+			{66, 2 * time.Second, Shrink},
+			{90, moment, Slow},
+			{90, peakTime, Refuse}, // this one lasts
+			{66, 2 * time.Second, Shrink},
+			{fullPercent, moment, Refuse},
+		},
+		"peaks that never end the level Slow": {
+			{87, time.Second, Slow},
+			{81, time.Second, Slow},
+			{94, time.Second, Slow},
+			{83, time.Second, Slow},
+			{92, time.Second, Slow},
+			{83, time.Second, Slow},
+			{90, time.Second, Slow},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var p Pressure
+				var used, collected atomic.Int64
+				go p.Watch(t.Context(), 100*mib, func(fresh bool) int64 {
+					if fresh || used.Load() > collected.Load() { // only growth causes collections
+						collected.Store(used.Load())
+					}
+					return collected.Load()
+				}, func(Level, Level, int64) {})
+
+				for i, s := range steps {
+					used.Store(s.percent * mib)
+					<-time.After(s.after)
+					if p.Level() != s.want {
+						t.Fatalf("step %d: at %d%%, the level is %d, want %d", i, s.percent, p.Level(), s.want)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestProcessIgnoresGarbage(t *testing.T) {
@@ -151,32 +176,4 @@ func TestProcessIgnoresGarbage(t *testing.T) {
 	if after := Process(true); during-before < 60*mib || after-before > 8*mib {
 		t.Errorf("%d, %d and %d MiB before, with and after a buffer of 64 MiB", before/mib, during/mib, after/mib)
 	}
-}
-
-func TestPassingPeaksRefuseNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p Pressure
-		var used atomic.Int64
-		go p.Watch(t.Context(), 100*mib, func(bool) int64 { return used.Load() }, func(Level, Level, int64) {})
-		for _, step := range []struct {
-			percent int64
-			after   time.Duration
-			want    Level
-		}{
-			{78, time.Second, Shrink},
-			{66, 100 * time.Millisecond, Shrink},
-			{100, 100 * time.Millisecond, Slow},
-			{66, 100 * time.Millisecond, Shrink},
-			{90, 500 * time.Millisecond, Slow},
-			{90, 600 * time.Millisecond, Refuse}, // this one lasts
-			{66, 100 * time.Millisecond, Shrink},
-			{fullPercent, 100 * time.Millisecond, Refuse},
-		} {
-			used.Store(step.percent * mib)
-			<-time.After(step.after)
-			if p.Level() != step.want {
-				t.Fatalf("at %d%%, the level is %d, want %d", step.percent, p.Level(), step.want)
-			}
-		}
-	})
 }

@@ -26,7 +26,7 @@ type Pressure struct {
 	// IsolateUsers limits each user to its share of the memory. It must be set before any use.
 	IsolateUsers bool
 	// Transient returns the bytes that are in use but do not count as taken for the shares, such as
-	// those of packets and of caches that can shrink. It may be nil, and must be set before Watch.
+	// packets and caches that can shrink. It may be nil, and must be set before Watch.
 	Transient func() int64
 
 	level atomic.Int32

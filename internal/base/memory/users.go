@@ -108,8 +108,8 @@ func (p *Pressure) HoldsLittle(user string) bool {
 }
 
 // LargestUser returns the user that holds most memory, unless it has too little to explain a
-// shortage. If a few connections hold much of it, the result names them too, because their user may
-// be that of a whole fleet.
+// shortage. If a few connections hold much of it, the result names them too, because a whole fleet
+// may share their user.
 func (p *Pressure) LargestUser() fair.Holder {
 	if p == nil {
 		return fair.Holder{}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	slowPercent = 80 // of the heap; see levelAt
+	slowPercent, refusePercent = 80, 88 // of the heap; see levelAt
 	// hysteresis is how far the use must fall below the threshold of a level before that level
 	// ends, in percent of the heap.
 	hysteresis = 5
@@ -20,7 +20,7 @@ const (
 	// A collection counts all that is allocated while it runs, so heavy traffic makes a small heap
 	// seem full now and then. For peakTime after such a peak has passed, nobody is refused below
 	// fullPercent, which is about where the process would exceed its limit.
-	peakTime, fullPercent = time.Second, 110
+	peakTime, fullPercent = 3 * time.Second, 110
 	// fastestGrowth is the rate in bytes per second at which samples are still frequent enough.
 	fastestGrowth = 500 * mib
 )
@@ -29,7 +29,7 @@ const (
 // collector would run almost all the time.
 func levelAt(percent int64) Level {
 	switch {
-	case percent >= 88:
+	case percent >= refusePercent:
 		return Refuse
 	case percent >= slowPercent:
 		return Slow
@@ -79,7 +79,7 @@ func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed f
 
 		previous := percent
 		percent = 100 * used / heap
-		if percent < slowPercent && percent <= previous-hysteresis {
+		if percent < refusePercent && percent <= previous-hysteresis {
 			lastPeak = now
 		}
 		to := max(levelAt(percent), min(from, levelAt(percent+hysteresis)))
