@@ -146,8 +146,8 @@ func keepAlive(r *run) {
 	if a.ServerKeepAlive != nil {
 		r.Errorf("Server Keep Alive is %d", *a.ServerKeepAlive)
 	}
+	silent := time.Now() // the broker counts from the PINGREQ, not from the arrival of its answer
 	c.Ping()
-	silent := time.Now()
 	c.expectDisconnect(mqtt.KeepAliveTimeout)
 	if d := time.Since(silent); d < 1500*time.Millisecond {
 		r.Errorf("closed after %s", d)
