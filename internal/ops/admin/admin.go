@@ -75,7 +75,7 @@ type Options struct {
 	Retire func(context.Context, *Retire) (Retirement, error)
 	// RequestBytes limits the memory of the requests that wait for a reply.
 	RequestBytes int64
-	// BodyBytes limits the memory of other API requests in flight, and WatchBytes that of the
+	// BodyBytes limits the memory of other API requests in flight, and WatchBytes limits the
 	// messages that all watches copy. With 0, each has its largest size.
 	BodyBytes, WatchBytes int64
 	// CaughtUpAt returns the time up to which this node knows all changes of a client's session. It

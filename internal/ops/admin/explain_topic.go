@@ -96,7 +96,8 @@ func (e *explainer) findLastMessage() (searched bool) {
 		e.step("topic", "failed to read the log: %v", err)
 	}
 	// The topic tree dates messages early, so times cannot show whether the log has the last one.
-	if len(log.Messages) > 0 && (!isUnlogged || log.Messages[0].QoS == 0) {
+	isLogged := len(log.Messages) > 0 && (!isUnlogged || log.Messages[0].QoS == 0)
+	if isLogged {
 		candidates = append(candidates, log.Messages[0])
 		if log.Skipped == 0 { // otherwise the list may lack the last message of a busy topic
 			e.lastAt = parseLogID(log.Messages[0].ID)
@@ -107,7 +108,7 @@ func (e *explainer) findLastMessage() (searched bool) {
 			e.last = &m
 		}
 	}
-	if e.last != nil && len(candidates) == 2 { // the topic tree does not know the expiry
+	if e.last != nil && isLogged { // the topic tree does not know the expiry
 		e.last.Expires = log.Messages[0].Expires
 	}
 	for _, m := range log.Messages {

@@ -28,7 +28,7 @@ var dropCauses = []dropCause{
 		drop.TooLarge, "too_large", "above a client's Maximum Packet Size",
 		"raise the Maximum Packet Size of the clients, or publish smaller messages",
 	},
-	{drop.QueueLimit, "queue_limit", "beyond maxQueuedMessages", "raise maxQueuedMessages"},
+	{drop.QueueLimit, "queue_limit", "beyond maxQueuedMessages", drop.QueueLimit.Remedy()},
 	{drop.SharedGone, "shared_gone", "with QoS 2 for a group member whose session ended", drop.SharedGone.Remedy()},
 	{drop.NoReader, "no_reader", "that no member of a group may read", drop.NoReader.Remedy()},
 	{drop.Unprintable, "unprintable", "with control characters in the topic", drop.Unprintable.Remedy()},

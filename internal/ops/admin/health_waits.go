@@ -93,12 +93,9 @@ func (a *Admin) describeWait(t *trackedWait, now time.Time) Problem {
 // fault than a subscriber that cannot keep up with it.
 const floodRate = 100
 
-// withPublisherRemedy adds a remedy for the publisher of most of a slow subscriber's messages, if
-// there is one. A change on either side helps, so the order only says which is more likely needed.
+// withPublisherRemedy adds a remedy for the publisher of most of a slow subscriber's messages. A
+// change on either side helps, so the order only says which is more likely needed.
 func withPublisherRemedy(forSubscriber string, publisher fair.Leader) string {
-	if publisher.Name == "" {
-		return forSubscriber
-	}
 	slowDown := fmt.Sprintf("make client %q publish less", truncate(publisher.Name))
 	if publisher.Rate < floodRate {
 		return forSubscriber + "; or " + slowDown

@@ -55,11 +55,14 @@ func (s *topicSummary) add(name string) {
 
 // mayMatch returns false only if the filter matches none of the topics. s may be nil.
 func (s *topicSummary) mayMatch(filter string) bool {
+	if s == nil || filter == store.P2P {
+		return true
+	}
 	levels := filter
 	if i := strings.IndexAny(filter, "+#"); i >= 0 {
 		levels = filter[:max(i-1, 0)]
 	}
-	if s == nil || levels == "" || filter == store.P2P {
+	if levels == "" {
 		return true
 	}
 	word, bit := s.locate(levels)

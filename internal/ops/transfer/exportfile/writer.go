@@ -13,7 +13,7 @@ import (
 // many sessions is written once. After an error, all methods do nothing and return that error.
 type Writer[K comparable] struct {
 	// MaxIDs is the number of messages that the Writer remembers, at most MaxMessageID. A message
-	// that it has forgotten is written again.
+	// that it has forgotten appears in the file twice.
 	MaxIDs int
 
 	out *bufio.Writer
