@@ -35,12 +35,14 @@ func TestHomeFitsAsOneUser(t *testing.T) {
 	lens := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "camera"))
 	camera.Go(func() error {
 		picture := &mqtt.Publish{QoS: 1, PacketID: 1, Retain: true, Topic: []byte("camera/picture"), Payload: make([]byte, 500_000)}
-		for next := time.Now(); ctx.Err() == nil; next = next.Add(time.Second / 20) {
+		next := time.Now()
+		for ; ctx.Err() == nil; next = next.Add(time.Second / 20) {
 			testutil.WaitUntil(next)
 			if err := sendAndAwait(lens.Conn, picture); err != nil {
 				return err
 			}
 		}
+		t.Logf("the camera ends %s behind its schedule", max(time.Since(next), 0).Round(time.Millisecond))
 		return nil
 	})
 

@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -175,5 +176,22 @@ func TestProcessIgnoresGarbage(t *testing.T) {
 	runtime.KeepAlive(held)
 	if after := Process(true); during-before < 60*mib || after-before > 8*mib {
 		t.Errorf("%d, %d and %d MiB before, with and after a buffer of 64 MiB", before/mib, during/mib, after/mib)
+	}
+}
+
+func TestPacerPausesOnlyAboveTheLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for limit, want := range map[int64]time.Duration{math.MaxInt64: 0, 1: 2 * paceSteps * paceStep} {
+		debug.SetMemoryLimit(limit)
+		synctest.Test(t, func(t *testing.T) {
+			var p Pacer
+			began := time.Now()
+			for range 8 {
+				p.Add(paceBytes / 4)
+			}
+			if got := time.Since(began); got != want {
+				t.Errorf("with a limit of %d, the pauses took %s on the fake clock, want %s", limit, got, want)
+			}
+		})
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 )
 
 // ErrNoRoom means that a compaction or a new table did not fit on the disk. The database is
@@ -208,10 +210,12 @@ func (*Compactions) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 type compactionFile struct {
 	*haltingFile
 	compactions *Compactions
+	pacer       memory.Pacer
 }
 
 // Write implements vfs.File.
-func (f compactionFile) Write(p []byte) (int, error) {
+func (f *compactionFile) Write(p []byte) (int, error) {
+	f.pacer.Add(len(p))
 	fits := true
 	err := f.fs.do(func() error {
 		err := f.compactions.Write(int64(len(p)), func() error { _, err := f.File.Write(p); return tableError(err) })
@@ -229,4 +233,4 @@ func (f compactionFile) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-var _ vfs.File = compactionFile{}
+var _ vfs.File = (*compactionFile)(nil)

@@ -90,7 +90,7 @@ func (f *haltingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	}
 	file, err := f.file(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
 	if output, ok := file.(*haltingFile); ok && c == compactionCategory && f.o.Compactions != nil {
-		return compactionFile{output, f.o.Compactions}, nil
+		return &compactionFile{haltingFile: output, compactions: f.o.Compactions}, nil
 	}
 	return file, err
 }

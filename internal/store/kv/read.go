@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -44,10 +45,12 @@ func Range(r pebble.Reader, first, last []byte, f func(key, value []byte) error)
 // Scan is like Each, for the keys of an iterator. It closes the iterator.
 func Scan(it *pebble.Iterator, f func(key, value []byte) error) error {
 	var err error
+	var pacer memory.Pacer // Pebble allocates each block that it reads
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var value []byte
 		value, err = it.ValueAndErr()
 		if err == nil {
+			pacer.Add(len(it.Key()) + len(value))
 			err = f(it.Key(), value)
 		}
 	}

@@ -5,11 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -46,6 +49,7 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 		return store.ErrClosed
 	}
 	defer s.users.leave()
+	s.paceLargeRetained(m)
 	it := quotaItem(m)
 	if s.view.quota.TryAdmit(it) {
 		return nil
@@ -56,6 +60,18 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 		return s.fail("read retained messages", err)
 	}
 	return err
+}
+
+// largeRetained is the size from which a retained message is many times a normal block of the view.
+const largeRetained = 64 << 10
+
+// paceLargeRetained lets the view's compactions catch up while memory is short. A few large
+// messages fill a table, and compactions and readers hold a block of every table that is waiting.
+func (s *Store) paceLargeRetained(m *store.Message) {
+	if len(m.Payload) >= largeRetained && s.opts.Pressure.Level() >= memory.Slow {
+		s.opts.BeforeWait()
+		s.compactions.AwaitIdle(time.Second)
+	}
 }
 
 func quotaItem(m *store.Message) retaindb.Item {
@@ -173,6 +189,7 @@ func (s *Store) sweepRetained(from string) (next string) {
 	return next
 }
 
+// expiredRetained returns records that have only an offset and a topic.
 func (s *Store) expiredRetained(from string) (expired []store.Record, next string, err error) {
 	if !s.users.enter() {
 		return nil, "", store.ErrClosed
@@ -193,9 +210,11 @@ func (s *Store) expiredRetained(from string) (expired []store.Record, next strin
 		if err != nil || !s.hasExpired(&h, &p.rec, now) {
 			return err
 		}
-		rec, err := s.storedRecord(value)
-		expired = append(expired, rec)
-		return err
+		if !h.bodyOK(value[recordHeader:], s.salt) {
+			return errStored
+		}
+		expired = append(expired, store.Record{Position: p.rec.Position, Topic: strings.Clone(p.rec.Topic)})
+		return nil
 	})
 	return expired, next, err
 }

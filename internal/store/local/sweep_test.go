@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // openForSweep opens a store with n retained messages that expire in an hour. Its housekeeping runs
@@ -51,6 +52,26 @@ func TestSweepRetained(t *testing.T) {
 		if n := s.tail.Load() - before; (leave && (n != 0 || next != "")) || (!leave && (n != sweepLimit || next == "")) {
 			t.Errorf("leave %v: %d records were written, next is %q", leave, n, next)
 		}
+	}
+}
+
+func TestSweepDoesNotHoldExpiredPayloads(t *testing.T) {
+	const messages, size = 10, 256 << 10
+	s, advance := openForSweep(t, Options{}, 0)
+	for i := range messages {
+		m := &store.Message{Topic: fmt.Sprint("snapshots/", i), Payload: make([]byte, size), QoS: 1, Retain: true}
+		_, err := store.Await(func(done store.Completion) { s.Append(m, done, 0) })
+		testutil.Must(t, err)
+	}
+	advance(2 * time.Hour)
+
+	expired, _, err := s.expiredRetained("")
+	held := 0
+	for i := range expired {
+		held += cap(expired[i].Payload)
+	}
+	if err != nil || len(expired) != messages || held >= size {
+		t.Errorf("%d of %d messages have expired, and hold %d bytes; error: %v", len(expired), messages, held, err)
 	}
 }
 
