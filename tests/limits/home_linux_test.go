@@ -33,16 +33,15 @@ func TestHomeFitsAsOneUser(t *testing.T) {
 	defer stop()
 	var camera errgroup.Group
 	lens := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "camera"))
+	next := time.Now()
 	camera.Go(func() error {
 		picture := &mqtt.Publish{QoS: 1, PacketID: 1, Retain: true, Topic: []byte("camera/picture"), Payload: make([]byte, 500_000)}
-		next := time.Now()
 		for ; ctx.Err() == nil; next = next.Add(time.Second / 20) {
 			testutil.WaitUntil(next)
 			if err := sendAndAwait(lens.Conn, picture); err != nil {
 				return err
 			}
 		}
-		t.Logf("the camera ends %s behind its schedule", max(time.Since(next), 0).Round(time.Millisecond))
 		return nil
 	})
 
@@ -56,6 +55,7 @@ func TestHomeFitsAsOneUser(t *testing.T) {
 	}
 	stop()
 	testutil.Must(t, camera.Wait())
+	t.Logf("the camera ends %s behind its schedule", max(time.Since(next), 0).Round(time.Millisecond))
 	expectPeakBelow(t, b, smallLimit)
 }
 
