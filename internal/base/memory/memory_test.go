@@ -131,7 +131,7 @@ func TestWatch(t *testing.T) {
 			{66, time.Second, Shrink},
 			{100, moment, Slow},
 			{66, 2 * time.Second, Shrink},
-			{90, moment, Slow},
+			{90, 500 * time.Millisecond, Slow},
 			{90, peakTime, Refuse}, // this one lasts
 			{66, 2 * time.Second, Shrink},
 			{fullPercent, moment, Refuse},

@@ -104,3 +104,11 @@ func TestTopicIsFoundWithoutReadingItsNeighbors(t *testing.T) {
 		t.Errorf("no Bloom filter has saved a read: %+v", m.Filter)
 	}
 }
+
+// AllRetained has no wildcard level, so it must not be taken for a topic.
+func TestAllRetainedFindsEveryMessage(t *testing.T) {
+	recs, _, err := FindRetained(retain(t, [][]byte{{1}, {2}}), 'r', store.AllRetained, "", 1000, decodePayload)
+	if err != nil || len(recs) != 2 {
+		t.Errorf("found %d of 2 messages; error: %v", len(recs), err)
+	}
+}
