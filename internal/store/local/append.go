@@ -92,7 +92,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	}
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
-	s.noteAppendLocked()
+	s.noteAppendLocked(done, len(messages))
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class,
 	if m.QoS > 0 {
 		s.noteEndLocked(m, f.h.offset+1)
 	}
-	s.noteAppendLocked()
+	s.noteAppendLocked(done, 1)
 	return nil
 }
 
@@ -211,7 +211,7 @@ func (s *Store) putChargedBody(kind byte, body []byte, class space.Class, c char
 		return err
 	}
 	s.addBodyLocked(b, h, body, done, token)
-	s.noteAppendLocked()
+	s.noteAppendLocked(done, 1)
 	return nil
 }
 
@@ -252,9 +252,6 @@ func (s *Store) assignOffsetsLocked(b *batch, n int) int64 {
 	if len(b.items) == 0 {
 		// Read the clock only once per batch, because that costs more than encoding a record.
 		b.first, b.since = offset, time.Now()
-		if s.opts.CommitDelay > 0 {
-			s.startCommitDelayLocked()
-		}
 	}
 	return offset
 }

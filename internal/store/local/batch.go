@@ -28,7 +28,9 @@ type batch struct {
 	spare  []byte            // the unused end of the last slab
 	size   int               // total bytes in chunks
 	views  int               // number of records that change the view
-	urgent bool              // the batch does not wait for Options.CommitDelay
+	urgent bool              // the batch does not wait for more records
+	// awaited is the number of records that have a completion.
+	awaited int
 	// viewBytes is roughly how much the records add to the view.
 	viewBytes int64
 	reserved  space.Reservation

@@ -1,6 +1,8 @@
 package local
 
 import (
+	"time"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -11,8 +13,8 @@ import (
 //	finish   update the view, acknowledge, and call the sink   one goroutine at a time, in order
 //
 // This is group commit: the next batch fills while the previous one is being committed, so a slower
-// disk results in larger batches and no timer is needed. Under load, two goroutines, the committer
-// and the finisher, run the last two stages in parallel.
+// disk results in larger batches. delay.go decides whether a batch waits for more records. Under
+// load, two goroutines, the committer and the finisher, run the last two stages in parallel.
 //
 // Waking a goroutine costs more than processing a small batch. So when no other batch is in flight,
 // one goroutine runs both of those stages: either the committer or the goroutine of a network event
@@ -67,9 +69,16 @@ func (s *Store) isForCommitterLocked() bool {
 	return !s.opts.NoSync && len(s.pending.items) > maxInline
 }
 
-// noteAppendLocked wakes the committer, unless an event loop may commit the batch itself.
-func (s *Store) noteAppendLocked() {
-	if s.batchers.Load() == 0 || s.isForCommitterLocked() {
+// noteAppendLocked is called after n records have been added to the pending batch. It wakes the
+// committer, unless an event loop may commit the batch itself.
+func (s *Store) noteAppendLocked(done store.Completion, n int) {
+	if done != nil {
+		s.pending.awaited += n
+		if s.gather.InRound() {
+			s.gather.Arrived(time.Now(), n)
+		}
+	}
+	if (s.batchers.Load() == 0 || s.isForCommitterLocked()) && s.isDueLocked() {
 		s.work.Signal()
 	}
 }
@@ -180,8 +189,12 @@ func (s *Store) commitBatch(b *batch) error {
 	if u := s.ledger.Usage(); !u.MayPreallocate(maxZeros) || (s.opts.IsolateUsers && u.IsNearReserve(maxZeros)) {
 		fillLimit = 0
 	}
+	began := time.Now()
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {
 		return s.fail("write the log", err)
+	}
+	if !s.opts.NoSync {
+		s.beginGathering(b, began)
 	}
 	s.stats.written.Add(int64(b.size))
 	if s.ledger.Commit(b.reserved) && s.reclaimer.shortage(0) > 0 {

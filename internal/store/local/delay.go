@@ -4,11 +4,13 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/gather"
 )
 
 // A sync writes at least one block of the file system, however small its batch is. With a few
 // messages per second, the wear of flash storage therefore depends on the number of syncs, and not
-// on the data. This file holds the two ways in which the store saves syncs.
+// on the data. On a slow disk, so does the throughput. This file holds the ways in which the store
+// saves syncs: it defers checkpoints, and lets a batch wait for more records.
 
 // deferredCheckpoint is a store.Checkpoint change that waits for the next record, in order to share
 // its sync. Store.mu guards it.
@@ -48,20 +50,40 @@ func (s *Store) addCheckpointLocked() {
 	s.addBodyLocked(s.pending, s.headerFor(kindChange, c.body), c.body, nil, 0)
 }
 
-// isDueLocked reports whether the pending batch should be committed now. With Options.CommitDelay,
-// it waits for more records until that time has passed.
-func (s *Store) isDueLocked() bool {
-	b, delay := s.pending, s.opts.CommitDelay
-	return len(b.items) > 0 && (delay == 0 || b.urgent || s.closing || time.Since(b.since) >= delay)
+// beginGathering reports the sync of b to the gather policy, before b is acknowledged.
+func (s *Store) beginGathering(b *batch, began time.Time) {
+	c := gather.Commit{Began: began, Ended: time.Now(), Bytes: b.size, Released: b.awaited}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.Pending = s.pending.awaited
+	s.gather.Committed(c)
 }
 
-// startCommitDelayLocked wakes the committer when the batch that has just begun is due.
-func (s *Store) startCommitDelayLocked() {
+// isDueLocked reports whether the pending batch should be committed now. If the batch waits for
+// more records, because of Options.CommitDelay or the gather policy, isDueLocked sets a timer that
+// wakes the committer.
+func (s *Store) isDueLocked() bool {
+	b := s.pending
+	if len(b.items) == 0 {
+		return false
+	}
+	if b.urgent || s.closing || (s.opts.CommitDelay == 0 && !s.gather.InRound()) {
+		return true
+	}
+	now := time.Now()
+	wait := max(s.opts.CommitDelay-now.Sub(b.since), s.gather.Wait(now))
+	if wait > 0 {
+		s.wakeCommitterAfterLocked(wait)
+	}
+	return wait == 0
+}
+
+func (s *Store) wakeCommitterAfterLocked(d time.Duration) {
 	if s.commitTimer != nil {
-		s.commitTimer.Reset(s.opts.CommitDelay)
+		s.commitTimer.Reset(d)
 		return
 	}
-	s.commitTimer = time.AfterFunc(s.opts.CommitDelay, func() {
+	s.commitTimer = time.AfterFunc(d, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.work.Signal()

@@ -34,6 +34,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/gather"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
@@ -52,7 +53,8 @@ type Store struct {
 	room        sync.Cond  // publishers wait here for room in the batch
 	pending     *batch
 	checkpoint  deferredCheckpoint
-	commitTimer *time.Timer // nil until a batch waits for Options.CommitDelay
+	gather      gather.Policy
+	commitTimer *time.Timer // nil until a batch waits for more records
 	requested   requests
 	streams     streamEnds
 	held        heldMessages
