@@ -23,7 +23,7 @@ GOFLAGS     := $(shell tests/goflags)
 
 export TESTFLAGS WITHOUT SEARCHMINUTES CGO_ENABLED GOFLAGS
 
-.PHONY: build rocketmqtt run test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-fleet capacity microbench pgo dist dist-test clean
+.PHONY: build rocketmqtt run test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-waits bench-fleet capacity microbench pgo dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
@@ -71,7 +71,7 @@ lint: $(GOLANGCI) ## runs go vet, also for Windows and macOS, and the linters, a
 	go vet ./...
 	go -C tests/crossvet run . windows/amd64 darwin/arm64
 	$(GOLANGCI) run --allow-serial-runners ./...
-	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./fleet ./internal/...
+	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./fleet ./waits ./internal/...
 	cd examples/go && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners ./...
 	cd tests/console && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners ./...
 	$(GOLANGCI) fmt --diff
@@ -113,6 +113,9 @@ bench-fleet: ## runs device fleets on both stores and on mosquitto, and writes b
 
 capacity: ## measures how cost grows with connections, filters and more; writes bench/CAPACITY.md
 	go -C bench run . -grow
+
+bench-waits: ## counts the syncs and round trips to RocketMQ for which each operation waits; writes bench/WAITS.md
+	go -C bench run ./waits
 
 microbench: ## runs the Go benchmarks that match BENCH
 	go test -tags long -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // Kind is a broker with a particular durability setting.
@@ -61,6 +62,12 @@ func (k Kind) WithMonitoring() Kind {
 	return k
 }
 
+// WithSlowSyncs returns the kind with each of its syncs delayed. It needs strace.
+func (k Kind) WithSlowSyncs(delay time.Duration) Kind {
+	k.args = withSlowSyncs(k.args, delay)
+	return k
+}
+
 const noExporter = "exporterPort=off"
 
 // Node returns a Kind that runs rocketmqtt with the given settings and with its metrics port
@@ -85,7 +92,7 @@ func Kinds() []Kind {
 		},
 		{
 			Name: Ours + " 5 ms", Program: "rocketmqtt", Needs: "strace", Only: slowDiskScenarios,
-			args:       withSlowSyncs(rocketmqtt("SYNC_FLUSH")),
+			args:       withSlowSyncs(rocketmqtt("SYNC_FLUSH"), 5*time.Millisecond),
 			Durability: "like rocketmqtt, but [each sync takes 5 ms longer](README.md#method), as on an ordinary SSD or a cloud disk",
 		},
 		{
@@ -152,15 +159,15 @@ func rocketmqtt(flush string) func(site) ([]string, error) {
 	return withSettings("flushDiskType=" + flush)
 }
 
-// withSlowSyncs runs a broker under strace, which holds a thread for 5 ms after each of its syncs.
-// With --seccomp-bpf, no other system call stops. With -D, the broker remains the process that we
-// start, so its CPU time and memory are measured as usual.
-func withSlowSyncs(broker func(site) ([]string, error)) func(site) ([]string, error) {
+// withSlowSyncs runs a broker under strace, which holds a thread after each of its syncs. With
+// --seccomp-bpf, no other system call stops. With -D, the broker remains the process that we start,
+// so its CPU time and memory are measured as usual.
+func withSlowSyncs(broker func(site) ([]string, error), delay time.Duration) func(site) ([]string, error) {
 	return func(s site) ([]string, error) {
 		args, err := broker(s)
 		return append([]string{
 			"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "signal=none",
-			"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_exit=5000",
+			"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_exit=", delay.Microseconds()),
 		}, args...), err
 	}
 }
@@ -179,7 +186,7 @@ func withSettings(settings ...string) func(site) ([]string, error) {
 		secure := ifTLS(s, []string{
 			"mqttPort=off", "enableTlsServer=true", "mqttTlsPort=" + s.port, "sslServerCertFile=" + s.cert, "sslServerKeyFile=" + s.key,
 		})
-		for _, setting := range slices.Concat(settings, common, secure) {
+		for _, setting := range slices.Concat(common, settings, secure) {
 			args = append(args, "--set", setting)
 		}
 		return args, nil
@@ -228,7 +235,7 @@ var (
 		"devices", "devices-group", "backend-4k", "backend-128", "qos1-1to1", "qos2-1to1", "store-retained",
 		"puback", "rate-qos1", "connect",
 	}
-	slowDiskScenarios = []string{"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "puback"}
+	slowDiskScenarios = []string{"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "fanin-qos1", "puback", "rate-qos1"}
 	natsSyncScenarios = []string{"backend-128", "puback"}
 	floorScenarios    = []string{"light-200", "backend-4k", "backend-128", "puback", "rate-qos1"}
 )

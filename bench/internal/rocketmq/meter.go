@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // A node's request begins with: length(4) header type(1) header length(3) code(2).
@@ -37,6 +38,7 @@ type Meter struct {
 	// Namesrv is the address that the node must use for the name server.
 	Namesrv string
 
+	delay   time.Duration // in each direction
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
@@ -44,11 +46,16 @@ type Meter struct {
 }
 
 // StartMeter starts a meter for one node. The caller must close it.
-func (c *Cluster) StartMeter() (*Meter, error) { return startMeter(c.Namesrv(), c.addr) }
+func (c *Cluster) StartMeter() (*Meter, error) { return c.StartRelay(0) }
 
-func startMeter(namesrv, broker string) (*Meter, error) {
+// StartRelay starts a meter that also adds the given time to each round trip.
+func (c *Cluster) StartRelay(roundTrip time.Duration) (*Meter, error) {
+	return startMeter(c.Namesrv(), c.addr, roundTrip)
+}
+
+func startMeter(namesrv, broker string, roundTrip time.Duration) (*Meter, error) {
 	ctx, stop := context.WithCancel(context.Background())
-	m := &Meter{stop: stop}
+	m := &Meter{delay: roundTrip / 2, stop: stop}
 	own, err := m.listen(ctx, broker, m.countRequest, m.countResponse)
 	if err == nil {
 		unchanged := func(frame []byte) []byte { return frame }
@@ -114,20 +121,28 @@ func (m *Meter) listen(ctx context.Context, server string, requests, responses f
 				_ = node.Close() // the node reports the failure
 				continue
 			}
-			m.running.Go(func() { forwardFrames(ctx, upstream, node, requests) })
-			m.running.Go(func() { forwardFrames(ctx, node, upstream, responses) })
+			m.running.Go(func() { m.forwardFrames(ctx, upstream, node, requests) })
+			m.running.Go(func() { m.forwardFrames(ctx, node, upstream, responses) })
 		}
 	})
 	return listener.Addr().String(), nil
 }
 
 // forwardFrames copies frames until a connection fails or ctx is done, and then closes dst.
-func forwardFrames(ctx context.Context, dst, src net.Conn, filter frameFilter) {
+func (m *Meter) forwardFrames(ctx context.Context, dst, src net.Conn, filter frameFilter) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = dst.Close() })
 
 	in, out := bufio.NewReaderSize(src, meterBuffer), bufio.NewWriterSize(dst, meterBuffer)
+	if m.delay > 0 {
+		line := newDelayLine(ctx, m.delay)
+		out.Reset(line)
+		m.running.Go(func() {
+			line.drainTo(dst)
+			cancel()
+		})
+	}
 	var frame []byte
 	for {
 		length, err := in.Peek(lengthSize)

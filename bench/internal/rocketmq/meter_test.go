@@ -16,7 +16,7 @@ func TestMeter(t *testing.T) {
 	broker.At(server.Addr())
 	broker.AddTopic(First, 1)
 
-	meter, err := startMeter(server.Addr(), server.Addr())
+	meter, err := startMeter(server.Addr(), server.Addr(), 0)
 	testutil.Must(t, err)
 	defer meter.Close()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{meter.Namesrv}})
