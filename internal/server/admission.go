@@ -274,7 +274,7 @@ func (c *conn) park() bool {
 	if c.stop.Load() {
 		return false
 	}
-	c.lastPacketAt.Store(0) // the client is not to blame for the pause
+	c.lastPacketAt.set(c, 0) // the client is not to blame for the pause
 	c.step = 0
 	c.s.lanes[id].add(c, units)
 	return true

@@ -50,6 +50,7 @@ type conn struct {
 	smallRecords bool // see maxSmallWrite; constant after the TLS handshake
 
 	acceptedAt uint32 // constant
+	scheduled  wheelEntry
 
 	readiness atomic.Uint32
 	parked    atomic.Uint32 // a laneID; a goroutine that resets it becomes the reader
@@ -61,16 +62,16 @@ type conn struct {
 	writeFailed atomic.Bool
 	// The queue has exceeded its high-water mark, and has not yet fallen to the low-water mark.
 	full         atomic.Bool
-	connectBy    atomic.Uint32 // deadline for accepting a CONNECT; 0 once it is accepted
-	keepAlive    atomic.Uint32 // ticks allowed without a packet; 0 for no limit
-	lastPacketAt atomic.Uint32 // when the last packet arrived; 0 while packets are being handled
-	partialAt    atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
+	connectBy    watched       // deadline for accepting a CONNECT; 0 once it is accepted
+	keepAlive    watched       // ticks allowed without a packet; 0 for no limit
+	lastPacketAt watched       // when the last packet arrived; 0 while packets are being handled
+	partialAt    watched       // when the last byte of an incomplete packet arrived, or 0
 	progressAt   atomic.Uint32 // when the socket's input last reached a multiple of progressBytes
 	longestGap   atomic.Int32  // most ticks between two such times in the current packet
 	holds        atomic.Uint32 // the laneID of the memory for the current packet, or unreserved
-	outputSince  atomic.Uint32 // when output became pending, or 0 if there is none
-	closeAt      atomic.Uint32 // when Close was called
-	lingerBy     atomic.Uint32 // when linger gives up; 0 until it begins
+	outputSince  watched       // when output became pending, or 0 if there is none
+	closeAt      watched       // when Close was called
+	lingerBy     watched       // when linger gives up; 0 until it begins
 
 	// mu guards the following fields. It is acquired after the session's lock, and is never held
 	// during I/O or a callback.
@@ -125,7 +126,7 @@ func (c *conn) open() {
 	} else {
 		c.client = c.s.opts.Handler.Accept(c, c.describePeer(state))
 	}
-	c.lastPacketAt.Store(c.s.now())
+	c.lastPacketAt.set(c, c.s.now())
 	c.opened.Store(true)
 	c.endOpening()
 	c.serveOffLoop()
@@ -259,7 +260,7 @@ func (c *conn) closeAfterFlush(reason string) {
 	if c.reason == "" {
 		c.reason = reason
 	}
-	c.closeAt.Store(c.s.now())
+	c.closeAt.set(c, c.s.now())
 	c.stop.Store(true)
 	start := c.wantWriterLocked()
 	c.wakeWaitersLocked()
@@ -350,8 +351,8 @@ func (c *conn) startKeepAlive() {
 			c.sock.stopProbes()
 		}
 	}
-	c.keepAlive.Store(ticks)
-	c.connectBy.Store(0)
+	c.keepAlive.set(c, ticks)
+	c.connectBy.set(c, 0)
 }
 
 // readReason describes a read error for the log.

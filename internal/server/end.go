@@ -38,7 +38,7 @@ func (c *conn) end() {
 	}
 	_ = c.sock.SetReadDeadline(time.Time{})
 	c.lastRead = 0
-	c.lingerBy.Store(c.s.now() + c.s.ticks(c.s.opts.Linger))
+	c.lingerBy.set(c, c.s.now()+c.s.ticks(c.s.opts.Linger))
 	c.linger()
 }
 

@@ -315,7 +315,7 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
 	}
-	c.connectBy.Store(c.acceptedAt + uint32(l.s.limits.connect))
+	c.connectBy.set(c, c.acceptedAt+uint32(l.s.limits.connect))
 	return c
 }
 

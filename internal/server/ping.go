@@ -38,20 +38,21 @@ func isPahoJava(h http.Header) bool {
 
 // pingIfIdle makes the writer send a ping if both directions have been idle for
 // Options.WebSocketPing. The scanner calls it, and must not write itself, because that may block.
-func (c *conn) pingIfIdle(now uint32) {
+func (c *conn) pingIfIdle(v *visit) {
 	w, ok := c.stream.(*wsStream)
-	if !ok || !w.pings || since(now, c.sock.wrote.Load()) < c.s.limits.ping {
+	if !ok || !w.pings {
 		return
 	}
 
 	// Paho for Python writes its pong even into the middle of a frame, which corrupts an upload. A
 	// client whose packets are waiting to be handled may be in the middle of one too.
 	received := c.lastPacketAt.Load()
-	if received == 0 || since(now, received) < c.s.limits.ping || c.partialAt.Load() != 0 {
+	if received == 0 || c.partialAt.Load() != 0 {
 		return
 	}
 
-	if c.outputSince.Load() == 0 && !c.writeFailed.Load() {
+	idle := min(since(v.now, received), since(v.now, c.sock.wrote.Load()))
+	if c.outputSince.Load() == 0 && !c.writeFailed.Load() && v.exceeds(idle, c.s.limits.ping-1) {
 		w.pingDue.Store(true)
 		c.wantWriter()
 	}

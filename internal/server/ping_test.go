@@ -102,9 +102,9 @@ func TestPingIsDueOnlyAfterSilence(t *testing.T) {
 		// With writerBusy, the connection starts no writer, which would need a socket.
 		c := &conn{s: &Server{limits: limits{ping: interval}}, stream: w, writer: writerBusy}
 		c.sock.wrote.Store(tt.wrote)
-		c.lastPacketAt.Store(tt.received)
-		c.partialAt.Store(tt.partial)
-		c.pingIfIdle(now)
+		c.lastPacketAt.set(c, tt.received)
+		c.partialAt.set(c, tt.partial)
+		c.pingIfIdle(&visit{now: now})
 		if w.pingDue.Load() != tt.want {
 			t.Errorf("%s: a ping is due: %t", name, !tt.want)
 		}

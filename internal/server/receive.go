@@ -107,7 +107,7 @@ func (c *conn) shrink() {
 // during the read.
 func (c *conn) handleInput() bool {
 	before, began := c.lastPacketAt.Load(), c.s.now()
-	c.lastPacketAt.Store(0)
+	c.lastPacketAt.set(c, 0)
 	c.s.opts.Pulse.Wait()
 	wasSkipping := c.skip != nil // a skipped packet holds no memory, so any progress is enough
 	handled, ok := c.handlePackets()
@@ -118,7 +118,7 @@ func (c *conn) handleInput() bool {
 	if handled > 0 || wasSkipping || wasPaused {
 		before = now
 	}
-	c.lastPacketAt.Store(before)
+	c.lastPacketAt.set(c, before)
 	if handled > 0 && c.longestGap.Load() != 0 {
 		c.longestGap.Store(0)
 	}
@@ -297,9 +297,9 @@ func (c *conn) compactInput() {
 		in.r, in.w = 0, copy(in.mem, in.mem[in.r:in.w])
 	}
 	if in.w == 0 && c.skip == nil {
-		c.partialAt.Store(0)
+		c.partialAt.set(c, 0)
 	} else {
-		c.partialAt.Store(c.s.now())
+		c.partialAt.set(c, c.s.now())
 	}
 }
 

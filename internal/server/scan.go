@@ -2,6 +2,7 @@ package server
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -11,9 +12,11 @@ import (
 
 const hintSlowClient = "the client application or its network cannot keep up with its subscriptions"
 
-// The scanner checks every connection once per tick and enforces all timeouts, so connections need
-// no timers. Time is measured by counting the ticks that actually ran. If the process or the
-// machine is paused for an hour, no client is therefore disconnected for being silent.
+// The scanner enforces all timeouts, so connections need no timers. Time is measured by counting
+// the ticks that actually ran. If the process or the machine is paused for an hour, no client is
+// therefore disconnected for being silent.
+//
+// A connection is visited in the tick after any activity, and then not until its earliest timeout.
 
 // now returns the current tick. It is never 0, which timestamps use to mean "not set".
 func (s *Server) now() uint32 { return max(s.clock.Load(), 1) }
@@ -30,9 +33,6 @@ func since(now, then uint32) int32 { return int32(now - then) }
 // limits holds the timeouts of Options, converted to ticks.
 type limits struct{ connect, packet, write, close, quiet, ping int32 }
 
-// scanBatch is the number of connections that the scanner copies each time it takes the lock.
-const scanBatch = 512
-
 func (s *Server) scan() {
 	defer close(s.scanDone)
 	t := syncutil.NewTicker(s.opts.tick)
@@ -47,52 +47,87 @@ func (s *Server) scan() {
 	}
 }
 
-// tick advances the clock, and checks every lane and every connection.
+// tick advances the clock, and checks every lane and the connections that are due.
 func (s *Server) tick() {
 	now := s.clock.Add(1)
 	if ls := s.loops.Load(); ls != nil {
 		ls.handOverStuck()
 	}
 	s.tickLanes(now)
-	var batch [scanBatch]*conn
-	for i := 0; ; i += scanBatch {
-		n := s.batch(batch[:], i)
-		for _, c := range batch[:n] {
-			c.checkDeadlines(now)
-		}
-		if n < scanBatch {
-			return
-		}
+
+	s.wheel.advance()
+	for c := s.wheel.pop(); c != nil; c = s.wheel.pop() {
+		v := visit{now: now, next: wheelSlots}
+		c.checkDeadlines(&v)
+		s.wheel.visitWithin(c, v.next)
 	}
 }
 
-// batch copies connections into b, starting at index i. Removing a connection moves the last one
-// into its slot, so the scanner may miss that connection until the next tick.
-func (s *Server) batch(b []*conn, i int) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return copy(b, s.conns[min(i, len(s.conns)):])
+// watched is a timestamp or a timeout of a connection, in ticks, on which the time of its next
+// visit depends. It cannot be changed without scheduling a visit.
+type watched struct{ ticks atomic.Uint32 }
+
+func (w *watched) Load() uint32 { return w.ticks.Load() }
+
+// set changes w, which must be a field of c.
+func (w *watched) set(c *conn, ticks uint32) {
+	w.ticks.Store(ticks)
+	c.s.wheel.visitWithin(c, 1)
 }
 
+// replace is like set, but does nothing unless the value is old.
+func (w *watched) replace(c *conn, old, ticks uint32) {
+	if w.ticks.CompareAndSwap(old, ticks) {
+		c.s.wheel.visitWithin(c, 1)
+	}
+}
+
+// visit is one check of a connection. It derives the time of the next one from the comparisons that
+// the check makes.
+type visit struct {
+	now  uint32
+	next int32 // ticks until the next visit
+}
+
+// exceeds reports whether elapsed, which grows by one per tick, is greater than limit. It schedules
+// a visit for the next tick in which that is true.
+func (v *visit) exceeds(elapsed, limit int32) bool {
+	v.next = int32(min(int64(v.next), max(int64(limit)-int64(elapsed), 0)+1))
+	return elapsed > limit
+}
+
+// reaches is like exceeds, but is true only in the tick in which elapsed equals limit.
+func (v *visit) reaches(elapsed, limit int32) bool {
+	return elapsed == limit || (elapsed < limit && v.exceeds(elapsed, limit-1))
+}
+
+// repeat schedules a visit for the next tick.
+func (v *visit) repeat() { v.next = 1 }
+
 // checkDeadlines closes c if a timeout has expired.
-func (c *conn) checkDeadlines(now uint32) {
-	t := &c.s.limits
+//
+// A timeout must start with a change to a watched field, and be compared through v. If it depends
+// on anything else, it needs v.repeat for as long as it may apply. That is the case during a
+// handshake, an incomplete packet and pending output, whose timeouts depend on other clients.
+func (c *conn) checkDeadlines(v *visit) {
+	t, now := &c.s.limits, v.now
 	if by := c.lingerBy.Load(); by != 0 {
-		if since(now, by) > 0 {
+		if v.exceeds(since(now, by), 0) {
 			_ = c.sock.Close()
 		}
 		return
 	}
-	if issuer := c.connectBy.Load(); issuer != 0 && since(now, issuer) >= 0 {
-		c.connectBy.Store(0)
+	if by := c.connectBy.Load(); by != 0 && v.exceeds(since(now, by), -1) {
+		c.connectBy.set(c, 0)
 		c.connectExpired()
 	}
-	if at := c.closeAt.Load(); at != 0 && since(now, at) > t.close {
+	if at := c.closeAt.Load(); at != 0 && v.exceeds(since(now, at), t.close) {
 		c.kill("closed before all output was written", true)
 		return
 	}
 	blocked := int32(0)
 	if p := c.outputSince.Load(); p != 0 {
+		v.repeat()
 		blocked = min(since(now, p), since(now, c.sock.wrote.Load()))
 	}
 	if blocked > t.write {
@@ -103,25 +138,28 @@ func (c *conn) checkDeadlines(now uint32) {
 		return
 	}
 	if !c.opened.Load() {
+		v.repeat()
 		c.checkHandshake(now)
 		return
 	}
 	if c.stop.Load() || c.checkUnreadOutput(now, blocked) {
 		return
 	}
-	c.pingIfIdle(now)
+	c.pingIfIdle(v)
 	active := c.lastPacketAt.Load()
 	if active == 0 {
 		return
 	}
 	idle := since(now, active)
-	if idle > t.close && c.writeFailed.Load() { // the read side has not reported the failure
+	// The read side has not reported the failure. writeFailed is set only while output is pending.
+	if c.writeFailed.Load() && v.exceeds(idle, t.close) {
 		c.kill("write failed", true)
 		return
 	}
 
 	silent := idle
 	if p := c.partialAt.Load(); p != 0 {
+		v.repeat()
 		// A client cannot send PINGREQ in the middle of a packet, so its progress counts instead.
 		silent = min(idle, since(now, c.progressAt.Load()))
 		if min(since(now, p), silent) > t.packet {
@@ -135,9 +173,9 @@ func (c *conn) checkDeadlines(now uint32) {
 			return
 		}
 	}
-	if k := c.keepAlive.Load(); k != 0 && silent > int32(k) {
+	if k := c.keepAlive.Load(); k != 0 && v.exceeds(silent, int32(k)) {
 		c.keepAliveExpired(active)
-	} else if idle == t.quiet {
+	} else if v.reaches(idle, t.quiet) {
 		c.callback(c.client.Quiet)
 	}
 }
@@ -183,7 +221,7 @@ func (c *conn) connectExpired() {
 			return
 		}
 		if w, ok := c.client.(StoreWaiter); ok && w.ConnectExpired() {
-			c.connectBy.Store(c.s.now() + c.s.ticks(time.Second))
+			c.connectBy.set(c, c.s.now()+c.s.ticks(time.Second))
 			return
 		}
 		c.s.stats.timeouts.Add(1)
@@ -196,10 +234,10 @@ func (c *conn) connectExpired() {
 func (c *conn) keepAliveExpired(lastPacketAt uint32) {
 	c.callback(func() {
 		if w, ok := c.client.(StoreWaiter); ok && w.AwaitsDisk() {
-			c.lastPacketAt.CompareAndSwap(lastPacketAt, c.s.now())
+			c.lastPacketAt.replace(c, lastPacketAt, c.s.now())
 			return
 		}
-		c.keepAlive.Store(0)
+		c.keepAlive.set(c, 0)
 		c.s.stats.timeouts.Add(1)
 		c.client.KeepAliveExpired()
 		c.closeAfterFlush("keep-alive expired")

@@ -14,7 +14,7 @@
 //     client that stops reading, or does not finish a packet, is disconnected after a timeout.
 //     That timeout is short while others are waiting for its memory (see stall.go).
 //   - Handling a packet creates no timer and sets no deadline. A single scanner goroutine enforces
-//     all timeouts.
+//     all timeouts, and does not visit idle connections (see scan.go).
 package server
 
 import (
@@ -55,6 +55,8 @@ type Server struct {
 		sync.Mutex
 		until time.Time // see pause
 	}
+
+	wheel wheel // holds the same connections as conns
 
 	// See stall.go.
 	longestWait    [unreserved + 1]int32 // ticks, by laneID; only the scanner uses it
@@ -179,6 +181,7 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 	s.stats.accepted.Add(1)
 	c.index = len(s.conns)
 	s.conns = append(s.conns, c)
+	s.wheel.add(c)
 	return true, listenerFull
 }
 
@@ -197,6 +200,7 @@ func (s *Server) remove(c *conn) {
 	s.conns[last] = nil
 	s.conns = s.conns[:last]
 	c.index = -1
+	s.wheel.remove(c)
 	if c.overLimit {
 		s.overLimit--
 	} else {

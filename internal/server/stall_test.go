@@ -303,8 +303,8 @@ func TestSilentSocketLosesItsHandshakeSlot(t *testing.T) {
 				TLS: append([]byte{22, 3, 1, 1, 0}, make([]byte, 100)...), WS: []byte("GET /mqtt HTTP/1.1\r\nHost: broker.example\r\n"),
 			}[kind])
 			testutil.Eventually(t, "the slots are taken, and a handshake has begun", func() bool {
-				var all [2]*conn
-				return h.batch(all[:], 0) == 2 && all[1].sock.received.Load() >= firstMessageBytes
+				all := h.openConns()
+				return len(all) == 2 && all[1].sock.received.Load() >= firstMessageBytes
 			})
 			for range 8 {
 				h.tick()

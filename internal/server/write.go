@@ -142,7 +142,7 @@ func (c *conn) wantWriterLocked() bool {
 		return false
 	}
 	c.writer = writerBusy
-	c.outputSince.Store(c.s.now())
+	c.outputSince.set(c, c.s.now())
 	return true
 }
 
@@ -338,7 +338,7 @@ func (c *conn) noteRoomLocked() {
 // endWriterLocked marks the writer as idle, and drops the queued output if the connection is dead.
 func (c *conn) endWriterLocked() {
 	c.writer = writerIdle
-	c.outputSince.Store(0)
+	c.outputSince.set(c, 0)
 	if c.dead {
 		c.out.drop(&c.s.outPool)
 	}
