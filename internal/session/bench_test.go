@@ -25,8 +25,12 @@ func (*sink) Full() bool              { return false }
 func (*sink) Close()                  {}
 
 func (b *broker) bench(conn Conn, id string) *Client {
+	return b.benchWith(conn, &mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte(id)})
+}
+
+func (b *broker) benchWith(conn Conn, p *mqtt.Connect) *Client {
 	c := b.m.Accept(conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1")})
-	feed(c, (&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte(id)}).Append(nil, mqtt.V311))
+	feed(c, p.Append(nil, p.Version))
 	b.t.Cleanup(func() {
 		c.end(0, "")
 		c.Closed("")

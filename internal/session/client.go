@@ -30,7 +30,8 @@ type Client struct {
 	m    *Manager
 	task pool.State
 	// charged is what the client counts toward its user's memory; see quota_memory.go.
-	charged atomic.Uint32
+	charged  atomic.Uint32
+	activeAt int32 // 1-based position in activeClients, or 0; guarded by its mutex
 
 	// These fields are set while CONNECT is handled. Only the reader goroutine changes them later.
 	keepAlive uint16         // seconds

@@ -190,6 +190,7 @@ func (c *Client) markGone() {
 
 // forget releases the client ID that c has claimed, and wakes the callers of whenGone.
 func (m *Manager) forget(c *Client) {
+	m.active.remove(c)
 	m.mu.Lock()
 	if m.clients[c.id] == c {
 		delete(m.clients, c.id)

@@ -361,6 +361,7 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 		// set before CONNACK is sent, so that Manager.Client finds every client that has received
 		// one
 		c.setPhaseLocked(phaseLive)
+		c.m.active.add(c)
 		c.recountMemoryLocked()
 		c.sendPacketLocked(a)
 		if superseded {

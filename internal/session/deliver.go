@@ -124,9 +124,10 @@ func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d deli
 
 // mergeMatchingLocked looks up all non-shared subscriptions that match rec and merges them.
 func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, result selection) {
-	out.matched = out.subs.indexLocked(out.id).match(out.matched[:0], rec.Topic)
-	d, result = out.merge(rec, out.matched)
-	clear(out.matched)
+	matched := out.matched.edit()
+	*matched = out.subs.indexLocked(out.id).match((*matched)[:0], rec.Topic)
+	d, result = out.merge(rec, *matched)
+	clear(*matched)
 	return d, result
 }
 

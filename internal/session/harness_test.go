@@ -184,6 +184,9 @@ func (b *broker) stop() {
 	if err := b.store.Close(); err != nil {
 		b.t.Error(err)
 	}
+	if active, idle := b.m.active.appendTo(nil); b.m.Connected() == 0 && (len(active) > 0 || idle != Snapshot{}) {
+		b.t.Errorf("without clients, %d are active, and the idle ones add up to %+v", len(active), idle)
+	}
 	b.m = nil
 }
 

@@ -45,8 +45,8 @@ type link struct {
 	changeMu sync.Mutex
 
 	// mu guards the fields below, and the fields of the other parts unless their comments say
-	// otherwise.
-	mu     sync.Mutex
+	// otherwise. Taking it makes an idle client active; see active.go.
+	mu     clientMutex
 	ending Ending
 	will   *store.Will // only the reader goroutine changes it, and may read it without mu
 	expiry uint32      // Session Expiry Interval in seconds

@@ -36,15 +36,17 @@ type Manager struct {
 	//
 	// Group.mu comes before link.mu because a group passes messages to its members. It comes after
 	// link.changeMu because UNSUBSCRIBE leaves a group with that lock held. The trie's writer lock,
-	// pool.Pool.mu and the lock of the connection's output queue are leaves.
+	// pool.Pool.mu, activeClients.mu and the lock of the connection's output queue are leaves.
 	mu sync.Mutex
 	// by client ID, from before CONNACK until the end of the connection is stored
 	clients  map[string]*Client
 	closing  bool
 	impaired store.Impairment
 
-	ticked   atomic.Int64 // counts the ticks, for tests
-	recorded []*Client    // reused by checkpoint
+	active     activeClients
+	checksIdle bool         // see checkIdleClients
+	ticked     atomic.Int64 // counts the ticks, for tests
+	visited    []*Client    // reused by checkpoint
 
 	stopped sync.WaitGroup
 }

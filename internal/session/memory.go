@@ -21,7 +21,7 @@ func (out *sender) currentWindow() int {
 // ResumeDeliveries must be called when memory is no longer short. It lets the clients use their
 // whole send windows again without waiting for an acknowledgment.
 func (m *Manager) ResumeDeliveries() {
-	for _, c := range m.Clients() {
+	for _, c := range m.ActiveClients() {
 		c.mu.Lock()
 		if c.out.countUnacknowledgedLocked() >= shortWindow { // the others would read in vain
 			c.out.continueDeliveryLocked()

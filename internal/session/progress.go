@@ -72,12 +72,19 @@ func (pr *progressRecorder) noteReadLocked() { pr.stale = true }
 // stored session.
 func (pr *progressRecorder) leaveCheckpointsLocked() { pr.follows = false }
 
-// save calls addToCheckpoint and stores the resulting change, if any. It also deletes the records
-// of the ended filters that the session has passed.
+// isSettledLocked reports whether save has no effect with any checkpoint and at any time, provided
+// that the session is live and has no backlog.
+func (pr *progressRecorder) isSettledLocked() bool {
+	return !pr.stale && pr.delayingSince == 0 && (pr.follows || len(pr.out.cursors.List) == 0) && pr.out.subs.ended == nil
+}
+
+// save calls addToCheckpointLocked and stores the resulting change, if any. It also deletes the
+// records of the ended filters that the session has passed. changeMu must be held.
 func (pr *progressRecorder) save(v []store.Position, now int64) {
-	pr.out.changeMu.Lock()
-	defer pr.out.changeMu.Unlock()
-	if ch := pr.addToCheckpoint(v, now); ch != nil {
+	pr.out.mu.Lock()
+	ch := pr.addToCheckpointLocked(v, now)
+	pr.out.mu.Unlock()
+	if ch != nil {
 		pr.out.env.opts.Store.Change(ch, nil, 0)
 	}
 	if pr.out.isLive() {
@@ -85,17 +92,15 @@ func (pr *progressRecorder) save(v []store.Position, now int64) {
 	}
 }
 
-// addToCheckpoint adds this session to v, the checkpoint that is being built. It returns a Progress
-// change if the session has to write its own record.
+// addToCheckpointLocked adds this session to v, the checkpoint that is being built. It returns a
+// Progress change if the session has to write its own record.
 //
 // If the session relies on checkpoints to store its progress (store.Session.Follows), v is lowered
 // to the first message that the session has not finished. Messages listed in the session's own
 // record do not lower v, so a slow session writes such a record to stop delaying the checkpoint for
 // all other sessions.
-func (pr *progressRecorder) addToCheckpoint(v []store.Position, now int64) *store.Change {
+func (pr *progressRecorder) addToCheckpointLocked(v []store.Position, now int64) *store.Change {
 	const maxDelay = 5000 // milliseconds that one session may delay the checkpoint
-	pr.out.mu.Lock()
-	defer pr.out.mu.Unlock()
 	if !pr.out.isLive() {
 		if pr.follows { // the checkpoint applies to the session until its Detach is stored
 			pr.lowerToOwnLocked(v)

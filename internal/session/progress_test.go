@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -17,8 +16,7 @@ import (
 func TestCheckpointOfIdleSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients = 100
-		// the test calls checkpoint itself
-		b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
+		b := newBroker(t, noTicks)
 		for i := range clients {
 			cl, _ := b.connect(mqtt.V5, fmt.Sprintf("idle%d", i), keep)
 			cl.subscribe("t", 1)
@@ -36,8 +34,7 @@ func TestCheckpointOfIdleSessions(t *testing.T) {
 // slow session would start over after every crash.
 func TestProgressWhileCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// the test calls checkpoint itself
-		b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
+		b := newBroker(t, noTicks)
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
 		sub.subscribe("t", 1)
 		sub.gone()
@@ -65,8 +62,7 @@ func TestProgressWhileCatchingUp(t *testing.T) {
 // checkpoint.
 func TestCheckpointWhileEnding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// the test calls checkpoint itself
-		b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
+		b := newBroker(t, noTicks)
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
 		sub.subscribe("t", 1)
 		b.m.checkpoint(nil) // makes the session rely on checkpoints

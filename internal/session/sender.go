@@ -29,7 +29,7 @@ type sender struct {
 	payloads rare[[]store.Position] // the payloads that this client holds in the payloadBudget
 
 	merged  rare[mergeBuffers]
-	matched []*router.Subscription // reused by mergeMatchingLocked
+	matched rare[[]*router.Subscription] // reused by mergeMatchingLocked
 
 	// These counters may wrap around. See State and waiting.Wait.
 	acked, postponed uint32
@@ -77,7 +77,7 @@ func (out *sender) freezeLocked() {
 func (out *sender) shrinkLocked() {
 	out.window.Shrink()
 	out.resend.shrinkLocked()
-	out.merged, out.matched = rare[mergeBuffers]{}, nil
+	out.merged, out.matched = rare[mergeBuffers]{}, rare[[]*router.Subscription]{}
 	if out.postponed == 0 {
 		out.publishers.p = nil
 	}

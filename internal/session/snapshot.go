@@ -18,12 +18,12 @@ type Snapshot struct {
 	MaxLag        int64 // the largest lag of those sessions and groups, in offsets
 }
 
-// Snapshot summarizes the connected sessions. It briefly locks each one, so it should not be called
-// often.
+// Snapshot summarizes the connected sessions. It briefly locks each active one, so it should not be
+// called often.
 func (m *Manager) Snapshot() Snapshot {
-	var s Snapshot
+	active, s := m.active.appendTo(nil)
 	next := map[store.Queue]int64{}
-	for _, c := range m.Clients() {
+	for _, c := range active {
 		c.addToSnapshot(&s, m, next)
 	}
 	s.Groups = m.groups.VisitConnected(func(l cursor.List) { s.addBehind(l, m, next) })
@@ -36,17 +36,31 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 	if c.hasEnded() {
 		return
 	}
-	s.Connected++
+	counts := c.countLocked()
+	s.addCounts(&counts, 1)
+	s.addBehind(c.out.cursors.List, m, next)
+}
+
+// countLocked returns the client's part of the figures that depend only on its own state.
+func (c *Client) countLocked() Snapshot {
+	s := Snapshot{Connected: 1, Subscriptions: c.subs.countFiltersLocked(), Sending: c.out.window.Len(), Receiving: c.in.countReceiving()}
 	if c.expiry != 0 {
-		s.Persistent++
+		s.Persistent = 1
 	}
 	if c.consumer() != nil {
-		s.Consumers++
+		s.Consumers = 1
 	}
-	s.Subscriptions += c.subs.countFiltersLocked()
-	s.Sending += c.out.window.Len()
-	s.Receiving += c.in.countReceiving()
-	s.addBehind(c.out.cursors.List, m, next)
+	return s
+}
+
+// addCounts adds a result of countLocked to s if sign is 1, and subtracts it if sign is -1.
+func (s *Snapshot) addCounts(counts *Snapshot, sign int) {
+	s.Connected += sign * counts.Connected
+	s.Persistent += sign * counts.Persistent
+	s.Consumers += sign * counts.Consumers
+	s.Subscriptions += sign * counts.Subscriptions
+	s.Sending += sign * counts.Sending
+	s.Receiving += sign * counts.Receiving
 }
 
 // addBehind adds the lag of one session or group to s. next caches the ends of the queues.

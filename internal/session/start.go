@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"context"
+	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -21,7 +22,7 @@ func New(opts Options) (*Manager, error) {
 	if opts.Clock == nil {
 		opts.Clock = store.NewClock(opts.Now, opts.Now)
 	}
-	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
+	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1), checksIdle: testing.Testing()}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
 	m.connections.IsolateUsers = opts.IsolateUsers

@@ -15,7 +15,7 @@ import (
 // up, and the shared subscription groups.
 func (m *Manager) readers() []store.Reader {
 	var all []store.Reader
-	for _, c := range m.Clients() {
+	for _, c := range m.ActiveClients() {
 		all = c.appendReaders(all)
 	}
 	return m.groups.AppendReaders(all)

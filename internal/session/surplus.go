@@ -71,8 +71,8 @@ func (s *Surplus) HasAddress(addr netip.AddrPort) bool { return s.networks[limit
 
 // CountDevices returns the number of connected clients that are not consumers.
 func (m *Manager) CountDevices() int {
-	devices, _ := m.listDevices()
-	return len(devices)
+	s := m.Snapshot()
+	return s.Connected - s.Consumers
 }
 
 // listDevices returns the persistent sessions first, because they miss nothing while they move.

@@ -49,6 +49,10 @@ func (m *Manager) everyInterval(do func()) {
 // checkpoint writes a single Checkpoint change for all sessions that are keeping up, and separate
 // Progress changes for the sessions that would delay the checkpoint. It takes the previous
 // checkpoint and returns the new one.
+//
+// It must read the router's offsets before it lists the active clients. The router locks a client
+// to deliver a message, which makes the client active, and only then advances its offset. A client
+// that is not listed has therefore finished all of its messages below those offsets.
 func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	var v []store.Position
 	for _, q := range m.opts.Store.Queues("#") {
@@ -56,28 +60,34 @@ func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	}
 	slices.SortFunc(v, func(a, b store.Position) int { return cmp.Compare(a.Queue, b.Queue) })
 	now := m.now()
-	m.recorded = m.recordedClients(m.recorded[:0])
-	for _, c := range m.recorded {
-		c.out.progress.save(v, now)
+	m.visited, _ = m.active.appendTo(m.visited[:0])
+	if m.checksIdle {
+		m.checkIdleClients(v, now)
 	}
-	clear(m.recorded)
+	for _, c := range m.visited {
+		c.checkpoint(v, now)
+	}
+	clear(m.visited)
 	if !slices.Equal(v, last) {
 		m.opts.Store.Change(&store.Change{Kind: store.Checkpoint, Cursor: v}, nil, 0)
 	}
 	return v
 }
 
-// recordedClients appends the clients that have a stored session to the given slice. This includes
-// clients whose connection has ended but whose Detach is not stored yet.
-func (m *Manager) recordedClients(all []*Client) []*Client {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, c := range m.clients {
-		if c.holding() == holdsSession {
-			all = append(all, c)
-		}
+// checkpoint adds an active client to the checkpoint v, and makes it idle if it has nothing to do.
+func (c *Client) checkpoint(v []store.Position, now int64) {
+	if c.holding() == holdsSession {
+		// This also keeps the client active while one of its changes is on its way to the store,
+		// where a later checkpoint could overtake it.
+		c.changeMu.Lock()
+		defer c.changeMu.Unlock()
+		c.out.progress.save(v, now)
 	}
-	return all
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isIdleLocked() {
+		c.m.active.makeIdleLocked(c)
+	}
 }
 
 // dropLog logs periodic summaries of dropped messages. One line per message would let clients fill

@@ -128,7 +128,7 @@ func (h *History) RecordWaits(m *session.Manager, now time.Time) {
 			track(reader{name, true}, w)
 		}
 	}
-	for _, c := range m.Clients() {
+	for _, c := range m.ActiveClients() {
 		if w, found := c.Wait(q); found {
 			track(reader{name: c.ID()}, w)
 		}
