@@ -211,6 +211,19 @@ func (w *writer) queueChange(ch *chain, it queuedChange) {
 	ch.queued = append(ch.queued, it)
 }
 
+// mergeProgress queues a Progress change. If nobody waits for it, it replaces one that directly
+// precedes it, so that the periodic changes of a session cannot pile up.
+func (w *writer) mergeProgress(ch *chain, it queuedChange) {
+	n := len(ch.queued)
+	if it.done != nil || n == 0 || ch.queued[n-1].kind != store.Progress {
+		w.queueChange(ch, it)
+		return
+	}
+	last := &ch.queued[n-1] // keeps its generation, and so still delays the later checkpoints
+	w.pendingBytes += int64(len(it.body) - len(last.body))
+	last.body = it.body
+}
+
 // trackPending marks a change as pending, so that it counts toward Options.MaxPending and delays
 // later checkpoints.
 func (w *writer) trackPending(ch *chain, it *queuedChange) {
@@ -269,14 +282,18 @@ func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
 	if it.needsOwner {
 		ch.connection = 0
 	}
+	isFull := w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending
 	switch ends := it.endsConnection(); {
 	case ch.role == roleHandingOff && ends && !ch.hasEnded():
 		ch.final = &it
 	case ch.role == roleHandingOff:
 		w.advance(ch, e)
 		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTakenOver)
+	// Without a Progress change, the next checkpoint would skip the messages that it lists.
+	case isFull && it.kind == store.Progress && ch.role == roleOwner:
+		w.mergeProgress(ch, it)
 	// Without the end of its connection, a client would stay connected, and its will unpublished.
-	case (!ends || ch.role != roleOwner) && !it.needsOwner && w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending:
+	case isFull && (!ends || ch.role != roleOwner) && !it.needsOwner:
 		w.stats.Refused.Add(1)
 		w.advance(ch, e)
 		return fmt.Errorf("%d bytes of session changes are already pending: %w", w.pendingBytes, store.ErrUnavailable)

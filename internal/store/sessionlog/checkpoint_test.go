@@ -64,3 +64,43 @@ func TestCheckpointGenerations(t *testing.T) {
 	v.finishChange(three)
 	expect("all changes were read back", 5)
 }
+
+// A checkpoint moves past the messages that a Progress change lists, so MaxPending must not refuse
+// that change. The changes of one session replace each other instead.
+func TestProgressBeyondMaxPending(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.mustConnect(a, "c")
+	position := func(offset int64) []store.Position { return []store.Position{{Queue: 1, Offset: offset}} }
+	a.change(store.Change{Kind: store.Progress, Client: "c", Follows: true, Cursor: position(5)}).settled(w).mustSucceed(t)
+
+	a.c.opts.MaxPending = 1
+	var pending []int64
+	var unacknowledged []store.Inflight
+	for offset := range int64(5) {
+		unacknowledged = []store.Inflight{{PacketID: 1, QoS: 1, At: position(50 + offset)[0]}}
+		a.c.Change(&store.Change{Kind: store.Progress, Client: "c", Follows: true, Cursor: position(60), Inflight: unacknowledged}, nil, 0)
+		pending = append(pending, a.c.pendingBytes)
+	}
+	if pending[4] != pending[1] {
+		t.Errorf("the pending bytes keep growing: %v", pending)
+	}
+	a.change(store.Change{Kind: store.Checkpoint, Cursor: position(100)})
+	w.tick()
+	w.tick()
+	if a.c.pendingBytes != 0 {
+		t.Errorf("%d bytes are still pending", a.c.pendingBytes)
+	}
+
+	a.paused = true
+	for range 10 {
+		w.tick()
+	}
+	s, err := b.c.Load("c")
+	if err != nil || s == nil {
+		t.Fatalf("%+v, %v", s, err)
+	}
+	if !slices.Equal(s.Cursor, position(100)) || !slices.Equal(s.Inflight, unacknowledged) {
+		t.Errorf("the session resumes at %v with %v in flight, want %v and %v", s.Cursor, s.Inflight, position(100), unacknowledged)
+	}
+}
