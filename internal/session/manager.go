@@ -36,7 +36,7 @@ type Manager struct {
 	//
 	// Group.mu comes before link.mu because a group passes messages to its members. It comes after
 	// link.changeMu because UNSUBSCRIBE leaves a group with that lock held. The trie's writer lock,
-	// pool.Pool.mu, activeClients.mu and the lock of the connection's output queue are leaves.
+	// pool.Pool.mu, activeClients.mu and the locks of the connection come last.
 	mu sync.Mutex
 	// by client ID, from before CONNACK until the end of the connection is stored
 	clients  map[string]*Client
