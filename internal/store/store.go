@@ -317,6 +317,9 @@ type Events struct {
 	// NextSubscription returns the serial number of the next new subscription, starting at 1. The
 	// embedded store calls it under a lock; see Record.NextSubscription.
 	NextSubscription func() uint64
+	// HasLargeFanOut, if set, reports whether the sink may take long for a single message. The
+	// embedded store then acknowledges later messages without waiting for the sink.
+	HasLargeFanOut func() bool
 	// OwnerChanged is called when another node takes over a client ID that this node owned or had
 	// announced. The broker must close the connection (reason code 0x8E) and then clean up as
 	// usual, by writing a Detach or Remove change or by calling Gone. Those changes complete even

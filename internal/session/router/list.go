@@ -34,11 +34,14 @@ func (l *list) add(s *Subscription) {
 	st.used.Add(1)
 }
 
-// remove removes s and returns the number of remaining subscriptions.
-func (l *list) remove(s *Subscription) int {
+// len returns the number of subscriptions. Only the writer may call it.
+func (l *list) len() int { return l.state.Load().live }
+
+// remove removes s, and reports whether it was in the list.
+func (l *list) remove(s *Subscription) bool {
 	st := l.state.Load()
 	if s.slot < 0 || s.slot >= len(st.at) || st.at[s.slot].Load() != s {
-		return st.live
+		return false
 	}
 	st.at[s.slot].Store(nil)
 	s.slot = -1
@@ -46,7 +49,7 @@ func (l *list) remove(s *Subscription) int {
 	if used := int(st.used.Load()); used > 8 && st.live < used/4 {
 		l.resize(st)
 	}
-	return st.live
+	return true
 }
 
 // resize copies the subscriptions to a new array with room for twice as many.

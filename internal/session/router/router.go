@@ -12,6 +12,9 @@ import (
 // maxRun limits the records in one call to a Target, which holds its lock for that long.
 const maxRun = 256
 
+// largeFanOut is the number of subscriptions that take about 10 ms to serve with one message.
+const largeFanOut = 4096
+
 // Router maps topics to subscriptions. Its methods are safe for concurrent use, with the
 // restriction noted at Deliver.
 type Router struct {
@@ -22,6 +25,7 @@ type Router struct {
 	observer  Observer // may be nil
 	unmatched atomic.Int64
 	serial    atomic.Uint64 // of the newest subscription
+	large     atomic.Int32  // number of filters with at least largeFanOut subscriptions
 }
 
 // Observer sees every message that is passed to Deliver, whether or not anyone subscribes to it.
@@ -47,6 +51,9 @@ func (r *Router) Add(s *Subscription) {
 			l.endsInSlash = store.EndsInSlash(s.Filter)
 		}
 		l.add(s)
+		if l.len() == largeFanOut {
+			r.large.Add(1)
+		}
 		return l, true
 	})
 }
@@ -67,9 +74,15 @@ func (r *Router) Remove(s *Subscription) {
 		if !found {
 			return nil, false
 		}
-		return l, l.remove(s) > 0
+		if l.remove(s) && l.len() == largeFanOut-1 {
+			r.large.Add(-1)
+		}
+		return l, l.len() > 0
 	})
 }
+
+// HasLargeFanOut implements store.Events.HasLargeFanOut.
+func (r *Router) HasLargeFanOut() bool { return r.large.Load() > 0 }
 
 // Filters returns the number of distinct filters.
 func (r *Router) Filters() int { return r.trie.Len() }

@@ -159,3 +159,54 @@ func TestReserved(t *testing.T) {
 		}
 	}
 }
+
+type counter struct{ messages int }
+
+func (c *counter) Deliver(*store.Record, []*Subscription) { c.messages++ }
+
+// addFleet subscribes n targets that also have other subscriptions to the filter "all".
+func addFleet(r *Router, n int) (subs []*Subscription) {
+	for range n {
+		s := &Subscription{Target: new(counter), Filter: "all"}
+		s.SetMany(true)
+		r.Add(s)
+		subs = append(subs, s)
+	}
+	return subs
+}
+
+func TestHasLargeFanOut(t *testing.T) {
+	r := New()
+	expect := func(want bool) {
+		t.Helper()
+		if got := r.HasLargeFanOut(); got != want {
+			t.Errorf("HasLargeFanOut() = %v, want %v", got, want)
+		}
+	}
+	subs := addFleet(r, largeFanOut-1)
+	r.Add(&Subscription{Target: new(counter), Filter: "other"})
+	expect(false)
+	addFleet(r, 2)
+	r.Remove(subs[0])
+	expect(true)
+	r.Remove(subs[1])
+	r.Remove(subs[1])
+	expect(false)
+	r.Add(subs[1])
+	expect(true)
+}
+
+func TestBroadcastDoesNotAllocatePerSubscriber(t *testing.T) {
+	r := New()
+	subs := addFleet(r, 10_000)
+	batch := []store.Record{at(0, "all")}
+	// The race detector makes the pool drop a scratch now and then.
+	if n := testing.AllocsPerRun(4, func() { r.Deliver(batch) }); n > 10 {
+		t.Errorf("%v allocations", n)
+	}
+	for _, s := range subs {
+		if n := s.Target.(*counter).messages; n != 5 {
+			t.Fatalf("a subscriber got %d messages, want 5", n)
+		}
+	}
+}

@@ -36,7 +36,8 @@ func (sc *scratch) deliver(recs []store.Record) (unmatched int64) {
 	}
 	for _, l := range sc.lists {
 		l.each(func(s *Subscription) {
-			if !s.many.Load() && sc.addressed == nil {
+			// A target has at most one subscription per filter, so a single list needs no grouping.
+			if sc.addressed == nil && (len(sc.lists) == 1 || !s.many.Load()) {
 				sc.one[0] = s
 				deliverTo(s.Target, recs, sc.one[:])
 				return

@@ -234,8 +234,7 @@ func (s *Store) finishBatch(b *batch) {
 func (s *Store) publishBatch(b *batch) {
 	s.complete(b)
 	if b.err == nil {
-		s.delivered.Store(b.next())
-		s.onDelivered.wakeWaiters()
+		s.deliverOrQueue(b)
 	}
 	b.reset()
 	select {
@@ -263,14 +262,13 @@ func (s *Store) makeVisible(b *batch) error {
 	return nil
 }
 
-// complete notifies the publishers before it calls the sink, so that acknowledgments do not wait
-// for delivery.
+// complete notifies the publishers. It precedes the sink, so that acknowledgments do not wait for
+// delivery.
 func (s *Store) complete(b *batch) {
 	b.notify()
 	if b.err == nil && len(b.items) > 0 {
 		s.stats.appends.since(b.since)
 		s.stats.batches.observe(int64(len(b.items)))
-		s.deliverBatch(b)
 	}
 }
 

@@ -75,6 +75,7 @@ type Store struct {
 	visibleSegment *segment // segment of the last visible batch; only the finisher uses it
 	toFinish       chan *batch
 	free           chan *batch
+	deliveries     deliveryQueue
 
 	segMu sync.Mutex               // held while replacing segs
 	segs  atomic.Pointer[segments] // never empty once open
@@ -144,7 +145,7 @@ func Open(o Options) (*Store, error) {
 		stop:  make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
 	}
 	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
-	s.work.L, s.room.L = &s.mu, &s.mu
+	s.work.L, s.room.L, s.deliveries.room.L = &s.mu, &s.mu, &s.deliveries.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
 	s.recent.limit, s.recent.pressure = o.RecentBytes, o.Pressure

@@ -129,7 +129,7 @@ func (s *Store) holdLocked(m *store.Message, end, publishedAt int64, nextSubscri
 }
 
 // takeHeld returns the messages that follow the records of b, in the order of their delivery. Only
-// the finisher calls it, and clears the result after use.
+// deliverBatch calls it, and clears the result after use.
 func (s *Store) takeHeld(b *batch) []heldMessage {
 	h := &s.held
 	s.mu.Lock()

@@ -22,16 +22,18 @@ func withDeliveries(t *testing.T, o local.Options, test func(*deliveries)) {
 	t.Helper()
 	onDevice(t, 1<<30, o, func(dev *device) {
 		d := &deliveries{device: dev}
-		d.Start(store.Events{Records: func(batch []store.Record) {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			for i := range batch {
-				d.recs = append(d.recs, batch[i].Clone())
-			}
-		}})
+		d.Start(store.Events{Records: d.record})
 		synctest.Wait()
 		test(d)
 	})
+}
+
+func (d *deliveries) record(batch []store.Record) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range batch {
+		d.recs = append(d.recs, batch[i].Clone())
+	}
 }
 
 // put retains the message if its topic is "state".
