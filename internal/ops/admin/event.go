@@ -46,6 +46,7 @@ type Event struct {
 	churn   bool           // the client changes its ID; see churn
 	first   time.Time      // the time of the first occurrence
 	last    time.Time      // the time of the last occurrence
+	hash    uint64         // see foldHash
 	details details
 	// The remaining fields are for refusals only.
 	key      repetition

@@ -26,6 +26,17 @@ func (e *Event) foldKey() foldKey {
 	return k
 }
 
+var foldSeed = maphash.MakeSeed()
+
+// foldHash returns a hash of the foldKey, which must no longer change. It is cached, because
+// makeRoomLocked examines each event up to nine times, and all disconnects wait for it.
+func (e *Event) foldHash() uint64 {
+	if e.hash == 0 {
+		e.hash = maphash.Comparable(foldSeed, e.foldKey())
+	}
+	return e.hash
+}
+
 // absorb adds the occurrences of an older event to e.
 func (e *Event) absorb(older *Event) {
 	e.Count += older.Count
@@ -50,10 +61,9 @@ func (ev *events) makeRoomLocked(r *eventRing) {
 	r.sinceFold = 0
 
 	// A map of whole keys would take a megabyte, which a reconnect storm allocates again and again.
-	seed := maphash.MakeSeed()
 	newest := make(map[uint64]*Event, r.length)
 	for i := r.length - 1; i >= foldStep; i-- {
-		newest[maphash.Comparable(seed, r.at(i).foldKey())] = r.at(i)
+		newest[r.at(i).foldHash()] = r.at(i)
 	}
 	if r.length-foldStep-len(newest) < chunkSize {
 		return
@@ -61,8 +71,7 @@ func (ev *events) makeRoomLocked(r *eventRing) {
 
 	for i := foldStep; i < r.length; i++ {
 		e := r.at(i)
-		key := e.foldKey()
-		if to := newest[maphash.Comparable(seed, key)]; e != to && to.foldKey() == key {
+		if to := newest[e.foldHash()]; e != to && to.foldKey() == e.foldKey() {
 			to.absorb(e)
 			ev.forgetLocked(e)
 			e.Count = 0

@@ -46,3 +46,11 @@ func TestFlappingIsFolded(t *testing.T) {
 		}
 	}
 }
+
+// Measures the history's share of a disconnect when a whole fleet leaves.
+func BenchmarkFleetDisconnects(b *testing.B) {
+	h := admin.NewHistory()
+	for i := 0; b.Loop(); i++ {
+		h.OnEvent(&session.Event{Kind: session.Disconnected, Client: fmt.Sprint("dev-", i)})
+	}
+}
