@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -31,7 +32,9 @@ func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 	tick := time.NewTicker(DrainStep)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		m.disconnectBatch(ctx, plan.next(), shuttingDown)
+		batch := plan.next()
+		m.disconnected.Store(len(plan.left) == 0)
+		m.disconnectBatch(ctx, batch, shuttingDown)
 		if len(plan.left) == 0 {
 			return
 		}
@@ -104,6 +107,8 @@ func (m *Manager) beginShutdown() []*Client {
 func (m *Manager) disconnectBatch(ctx context.Context, clients []*Client, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, drainWriteTimeout)
 	defer cancel()
+	// In this order, the store finds each session in the block that it has just read.
+	slices.SortFunc(clients, func(a, b *Client) int { return strings.Compare(a.id, b.id) })
 	for _, c := range clients {
 		c.stopReading(reason)
 	}

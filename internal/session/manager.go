@@ -25,6 +25,7 @@ type Manager struct {
 	consumers      consumers
 	eventWills     *eventWills
 	withdrawn      withdrawnWills
+	disconnected   atomic.Bool   // a shutdown has reached its last clients
 	reauthorizeNow chan struct{} // see ReauthorizeNow
 
 	// Locks are taken in this order:

@@ -49,7 +49,7 @@ func New(opts Options) (*Manager, error) {
 	opts.Store.Start(store.Events{
 		Records: opts.Router.Deliver, NextSubscription: opts.Router.NextSubscription, HasLargeFanOut: opts.Router.HasLargeFanOut,
 		OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, Orphaned: m.orphaned, Impaired: m.setImpaired,
-		RetainedLate: m.sendLateRetained, Readers: m.readers, Narrow: m.narrow,
+		RetainedLate: m.sendLateRetained, WillInGrace: m.wills.WillInGrace, Readers: m.readers, Narrow: m.narrow,
 		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread, MissedRetained: m.missedRetainedOf,
 	})
 	m.stopped.Go(m.tick)

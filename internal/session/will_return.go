@@ -89,7 +89,8 @@ func (m *Manager) watchHeldWills() {
 
 func (m *Manager) findReturns(slots chan struct{}) {
 	m.withdrawn.prune(m.now())
-	if !m.wills.ScanHeld() {
+	// A shutdown holds the wills of all its clients, and leaves no connection to withdraw one.
+	if m.disconnected.Load() || !m.wills.ScanHeld() {
 		return
 	}
 	for _, c := range m.allClients() {

@@ -343,6 +343,10 @@ type Events struct {
 	// RetainedLate must not call the store. Only a clustered store calls it, and calls for
 	// different topics may be concurrent.
 	RetainedLate func(rec *Record)
+	// WillInGrace, if set, reports whether the will with the given due time has to wait, because
+	// its client may still reconnect. The embedded store then omits it from PendingWills, without
+	// loading its session. WillInGrace must not call the store.
+	WillInGrace func(client string, dueAt int64) bool
 	// Readers lists the connected clients and shared subscription groups that are currently reading
 	// the store. It may omit stored sessions. The embedded store calls it before freeing disk
 	// space, so that it deletes only messages that no reader still needs. Readers must not call the

@@ -112,6 +112,13 @@ func (p *Publisher) lostAt(h *store.HeldWill) int64 {
 // IsHeld reports whether a client ID had a held will at the last ScanHeld.
 func (p *Publisher) IsHeld(client string) bool { return p.held.current()[client] != nil }
 
+// WillInGrace implements store.Events.WillInGrace. Without it, each PublishDue of the grace period
+// would load the sessions of the whole fleet, just when the devices need the CPU to reconnect.
+func (p *Publisher) WillInGrace(client string, dueAt int64) bool {
+	h := p.held.current()[client]
+	return h != nil && h.dueAt == dueAt && p.InGrace()
+}
+
 // MayWithdraw reports whether Withdraw has anything to try. It does not block.
 func (p *Publisher) MayWithdraw(user string, own *store.Will, began int64) bool {
 	return len(p.held.current()) > 0 && p.held.has(fingerprintOf(user, own), began)

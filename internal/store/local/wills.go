@@ -124,7 +124,11 @@ func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.
 // willsOfSessions lists the wills that are due and still belong to their sessions, in the order in
 // which they became due.
 func (s *Store) willsOfSessions(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
-	sessions, next, err := view.LoadWillsDue(s.view.db, now, from, max, nil)
+	var skip view.Skip
+	if e := s.surveyor.events.Load(); e != nil && e.WillInGrace != nil {
+		skip = func(client string, dueAt int64) (bool, error) { return e.WillInGrace(client, dueAt), nil }
+	}
+	sessions, next, err := view.LoadWillsDue(s.view.db, now, from, max, skip)
 	for _, sess := range sessions {
 		list = append(list, store.PendingWill{Client: sess.Client, Principal: sess.Principal, Will: sess.Will, Stopped: lostByServer(sess)})
 	}
