@@ -17,6 +17,7 @@ import (
 type willReads struct {
 	store.Store
 	held, pending atomic.Int64
+	hidden        atomic.Bool // PendingWills lists nothing, so the wills stay in the store
 }
 
 func (s *willReads) install(b *broker) {
@@ -29,6 +30,9 @@ func (s *willReads) HeldWill(client string) (*store.HeldWill, error) {
 }
 
 func (s *willReads) PendingWills(now time.Time, from string, limit int) ([]store.PendingWill, string, error) {
+	if s.hidden.Load() {
+		return nil, "", nil
+	}
 	list, next, err := s.Store.PendingWills(now, from, limit)
 	s.pending.Add(int64(len(list)))
 	return list, next, err
@@ -95,6 +99,22 @@ func TestShutdownEndsSessionsInTheOrderOfTheirIDs(t *testing.T) {
 		b.stop()
 		if len(order) != 30 || !slices.IsSorted(order) {
 			t.Errorf("the order is %v", order)
+		}
+	})
+}
+
+// The wills of lost connections pile up if the store is slower than the network.
+func TestWillsWithoutGraceAreNotIndexed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads willReads
+		b := newBroker(t, meta, runningClock, withReturnGrace, reads.install)
+		_, err := b.store.Connect(&store.Change{Kind: store.Connect, Client: "device", Expiry: 60, Will: &store.Will{ID: 1, Topic: "w"}})
+		testutil.Must(t, err)
+		reads.hidden.Store(true)
+		testutil.Must(t, b.m.change(&store.Change{Kind: store.Detach, Client: "device", Expiry: 60, WillAt: store.Immediately}))
+		testutil.WaitUntil(time.Now().Add(3 * returnTick))
+		if n := reads.held.Load(); n != 0 {
+			t.Errorf("%d wills were loaded", n)
 		}
 	})
 }

@@ -63,6 +63,7 @@ func (p *Publisher) listHeld(known map[string]*heldWill) (map[string]*heldWill, 
 	err := p.opts.Store.EachWillDue(p.opts.Now().Add(p.opts.Grace+lookAhead), func(client string, dueAt int64) {
 		switch h := known[client]; {
 		case store.KindOf(client).IsHidden(): // a disconnect event is published in any case
+		case dueAt == store.Immediately: // such a will has no grace period
 		case len(found)+len(notHeld)+len(unknown) == maxHeld:
 			skipped++
 		case p.notHeld[client] == dueAt:

@@ -81,11 +81,11 @@ func (s *Store) EarlierWills(client string) (list []store.PendingWill, err error
 // hasWill reports whether the client's will with the given ID has yet to be published.
 func (s *Store) hasWill(client string, id uint64) (exists bool, err error) {
 	err = s.withView(func() error {
-		sess, _, err := view.Load(s.view.db, client)
+		w, err := view.WillOf(s.view.db, client)
 		if err != nil {
 			return err
 		}
-		exists = sess != nil && sess.Will != nil && sess.Will.ID == id
+		exists = w != nil && w.ID == id
 		if exists {
 			return nil
 		}

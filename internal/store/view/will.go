@@ -34,12 +34,19 @@ func WillOfLostConnection(r pebble.Reader, client string) (*Head, *store.Will, e
 	if err != nil || head == nil || head.WillDue == 0 || (!head.Stopped && !head.Connected) {
 		return nil, nil, err
 	}
+	w, err := WillOf(r, client)
+	return head, w, err
+}
+
+// WillOf returns the will of a session, or nil if it has none. It is much cheaper than Load,
+// because Bloom filters exclude most tables from the lookup of a single key.
+func WillOf(r pebble.Reader, client string) (*store.Will, error) {
 	value, err := kv.Get(r, sessionKey(client, partWill))
 	if err != nil || value == nil {
-		return nil, nil, err
+		return nil, err
 	}
 	d := Decoder{B: value}
-	return head, d.Will(), d.end()
+	return d.Will(), d.end()
 }
 
 // WillDone deletes the session's will and its entry in the will index.
