@@ -9,7 +9,7 @@ import (
 
 // A QoS 0 message bypasses the log, and normally goes to the sink on its publisher's goroutine. If
 // it would overtake a message that is waiting for its sync (see streamEnds), the store holds a copy
-// instead. The finisher delivers the copy right after that message, and the publisher continues
+// instead. It delivers the copy right after that message, and the publisher continues
 // meanwhile. For example, "opening" gets offset 7, "open" is held until delivery reaches 8, and the
 // next QoS 1 message gets offset 8 and shares the sync with "opening".
 
@@ -24,10 +24,10 @@ type heldMessages struct {
 	waiting []heldMessage // in the order of their arrival
 	bytes   int
 	copies  sinkBuffer
-	// The finisher has taken the messages for the records below this offset, so it is too late to
-	// add one. Otherwise a fast publisher could keep the finisher from reaching the next batch.
+	// deliverBatch has taken the messages for the records below this offset, so it is too late to
+	// add one. Otherwise a fast publisher could keep it from reaching the next batch.
 	taken int64
-	due   []heldMessage // reused by the finisher
+	due   []heldMessage // reused by deliverBatch
 }
 
 type heldMessage struct {
