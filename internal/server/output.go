@@ -12,15 +12,41 @@ const connsPerWriter = 64
 // All loops share the list, because most output is caused by a connection on another loop, and
 // waking a thread costs more than a write. A loop that is awake writes at the end of its turn. If
 // no loop is awake, or the list is long, an extra goroutine writes until the list is empty.
+//
+// A broadcast adds a whole fleet at once. So that a client's acknowledgments do not wait for all of
+// those writes, the clients that have just sent a packet have a queue of their own, and the two
+// queues take turns.
 type outputList struct {
 	maxWriters int
 	drainFunc  func()    // the method value o.drain, stored so that starting it does not allocate
 	ops        sync.Pool // of *writeOp
 
-	mu         sync.Mutex // guards the following fields and conn.next
-	head, tail *conn
-	length     int
-	writers    int // loops that are awake, and goroutines in drain
+	mu              sync.Mutex // guards the following fields and conn.next
+	talking, silent connQueue
+	silentIsNext    bool
+	length          int
+	writers         int // loops that are awake, and goroutines in drain
+}
+
+// connQueue is a FIFO queue that is linked through conn.next.
+type connQueue struct{ head, tail *conn }
+
+func (q *connQueue) push(c *conn) {
+	if q.tail == nil {
+		q.head = c
+	} else {
+		q.tail.next = c
+	}
+	q.tail = c
+}
+
+func (q *connQueue) pop() *conn {
+	c := q.head
+	q.head, c.next = c.next, nil
+	if q.head == nil {
+		q.tail = nil
+	}
+	return c
 }
 
 func (o *outputList) init(maxWriters int) {
@@ -34,13 +60,13 @@ func (o *outputList) init(maxWriters int) {
 // push adds a connection to the list. The caller must have just set the connection's writer state
 // to writerBusy, which ensures that it is in the list at most once.
 func (o *outputList) push(c *conn) {
-	o.mu.Lock()
-	if o.tail == nil {
-		o.head = c
-	} else {
-		o.tail.next = c
+	q := &o.silent
+	if at := c.lastPacketAt.Load(); at == 0 || since(c.s.now(), at) <= 1 {
+		q = &o.talking
 	}
-	o.tail = c
+
+	o.mu.Lock()
+	q.push(c)
 	o.length++
 	start := o.writers < o.maxWriters && o.length > o.writers*connsPerWriter
 	if start {
@@ -52,20 +78,20 @@ func (o *outputList) push(c *conn) {
 	}
 }
 
-// pop removes and returns the oldest connection, or nil if the list is empty.
+// pop removes and returns the next connection, or nil if the list is empty.
 func (o *outputList) pop() *conn {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c := o.head
-	if c == nil {
+	if o.length == 0 {
 		return nil
 	}
-	o.head, c.next = c.next, nil
-	if o.head == nil {
-		o.tail = nil
-	}
 	o.length--
-	return c
+	if o.talking.head == nil || (o.silentIsNext && o.silent.head != nil) {
+		o.silentIsNext = false
+		return o.silent.pop()
+	}
+	o.silentIsNext = true
+	return o.talking.pop()
 }
 
 // join registers the caller as a writer until leave succeeds.
@@ -80,10 +106,10 @@ func (o *outputList) join() {
 func (o *outputList) leave() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.head == nil {
+	if o.length == 0 {
 		o.writers--
 	}
-	return o.head == nil
+	return o.length == 0
 }
 
 // delegate unregisters a writer that has no time to write. If connections are waiting, a new
