@@ -134,7 +134,8 @@ func (b *Broker) Addr() string {
 }
 
 // Dial returns an in-memory connection to the broker, which carries MQTT just like a TCP
-// connection. It is unbuffered, so the client must keep reading while it writes.
+// connection. It is unbuffered, so the client must keep reading while it writes. It counts against
+// maxConn and memoryLimit, but not against the open file limit.
 func (b *Broker) Dial() (net.Conn, error) { return b.node.Dial() }
 
 // Done returns a channel that is closed once the broker has stopped. The broker stops when Close is

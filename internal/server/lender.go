@@ -28,4 +28,6 @@ func (l Lender) Return() {
 	l.s.lent--
 }
 
-func (s *Server) isOutOfFilesLocked() bool { return len(s.conns)-s.overLimit+s.lent >= s.files }
+func (s *Server) isOutOfFilesLocked() bool {
+	return len(s.conns)-s.overLimit-s.dialed+s.lent >= s.files
+}

@@ -116,6 +116,7 @@ type listener struct {
 	waits    atomic.Bool   // an accepted socket is waiting for opening
 	waitedAt atomic.Uint32 // when such a wait last ended
 
+	inProcess         bool // its connections come from Dial
 	maxConn           int
 	pool              *limit.Pool
 	wording           *strings.Replacer

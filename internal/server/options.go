@@ -21,10 +21,10 @@ type Options struct {
 	Handler Handler
 	Log     *slog.Logger // [slog.Default()]
 
-	// MaxConn limits the number of concurrent connections [100,000, or fewer if the open file limit
-	// is too low]. Up to MaxRefusing [64] additional connections at a time are kept open to refuse
-	// their CONNECT with "server busy" ("server unavailable" in 3.1.1). Any others are closed
-	// immediately.
+	// MaxConn limits the number of concurrent connections [100,000]. The open file limit also
+	// applies, except to connections from Dial. Up to MaxRefusing [64] additional connections at a
+	// time are kept open to refuse their CONNECT with "server busy" ("server unavailable" in
+	// 3.1.1). Any others are closed immediately.
 	MaxConn     int
 	MaxRefusing int
 	// CloseInsteadOfRefusing closes those connections after their CONNECT, without a CONNACK. They

@@ -7,11 +7,11 @@ import (
 )
 
 // Dial connects an in-process client without a socket. The server treats it like a TCP connection
-// from localhost. The connection is unbuffered, so a Write returns only after the server has read
-// the data.
+// from localhost, except that it does not count against the open file limit. The connection is
+// unbuffered, so a Write returns only after the server has read the data.
 func (s *Server) Dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
-	l := &listener{s: s, name: cmp.Or(s.opts.DialListener, string(TCP)), kind: TCP}
+	l := &listener{s: s, name: cmp.Or(s.opts.DialListener, string(TCP)), kind: TCP, inProcess: true}
 	c := l.admit(pipe{ours})
 	if c == nil {
 		return nil, fmt.Errorf("connect to the broker: it is shutting down or has reached its connection limit: %w", net.ErrClosed)

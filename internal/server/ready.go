@@ -16,8 +16,8 @@ func (s *Server) Ready() error {
 		return errors.New("the server is stopping")
 	case !s.started:
 		return errors.New("the server has not started")
-	case len(s.conns)-s.overLimit >= s.opts.MaxConn:
-		return s.LargestUser().Attach(fmt.Errorf("the maxConn limit of %d connections has been reached", s.opts.MaxConn))
+	case len(s.conns)-s.overLimit >= s.connLimitLocked():
+		return s.LargestUser().Attach(fmt.Errorf("the maxConn limit of %d connections has been reached", s.connLimitLocked()))
 	case s.isOutOfMemory():
 		return s.opts.Memory.LargestUser().Attach(errors.New("the memory in use is close to memoryLimit"))
 	}

@@ -52,7 +52,8 @@ func (l *listener) reword(text string) string {
 
 // logTooManyConns logs that a connection was refused because of the connection limit.
 func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
-	e := &mqtt.Error{Reason: "too many connections", LogFields: []any{"limit", l.s.opts.MaxConn, "key", "maxConn"}}
+	maxConns := l.s.Stats().Limit
+	e := &mqtt.Error{Reason: "too many connections", LogFields: []any{"limit", maxConns, "key", "maxConn"}}
 	largest := l.s.LargestUser()
 	switch {
 	case listenerFull:
@@ -60,8 +61,8 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	case l.s.isOutOfMemory():
 		e = &mqtt.Error{Reason: "the broker is short of memory", LogFields: []any{"key", "memoryLimit"}}
 		largest = l.s.opts.Memory.LargestUser()
-	case l.s.fdLimited:
-		e.LogFields = []any{"limit", l.s.opts.MaxConn, "key", l.s.allConns.Key, "hint", health.OpenFileLimitLow.Hint}
+	case maxConns < l.s.opts.MaxConn:
+		e.LogFields = []any{"limit", maxConns, "key", l.s.allConns.Key, "hint", health.OpenFileLimitLow.Hint}
 	}
 	e.Unanswered = l.s.opts.CloseInsteadOfRefusing
 	l.logRefusal(peer, limit.Explain(e, largest, nil, ""))

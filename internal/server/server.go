@@ -36,7 +36,6 @@ import (
 // Server owns listeners and connections. It is safe for concurrent use.
 type Server struct {
 	opts         Options
-	fdLimited    bool // Options.MaxConn was lowered to fit the open file limit
 	log          *slog.Logger
 	throttledLog *throttle.Logger // rate-limited log for events that clients cause
 	limits       limits
@@ -69,6 +68,7 @@ type Server struct {
 	files, lent int            // the file descriptors for clients, and how many a Lender has lent
 	overLimit   int            // number of conns that exceed Options.MaxConn or Listener.MaxConn
 	byListener  map[string]int // number of other conns, by Listener.Name
+	dialed      int            // number of those that come from Dial, and use no file
 	started     bool
 	stopping    bool          // no more connection goroutines may be started
 	empty       chan struct{} // if not nil, it is closed when conns becomes empty
@@ -168,7 +168,7 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 		return false, false
 	}
 	listenerFull = c.l.maxConn > 0 && s.byListener[c.l.name] >= c.l.maxConn
-	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn || (s.lent > 0 && s.isOutOfFilesLocked()) || s.isOutOfMemory() {
+	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn || (!c.l.inProcess && s.isOutOfFilesLocked()) || s.isOutOfMemory() {
 		s.stats.refused.Add(1)
 		if s.overLimit >= s.opts.MaxRefusing {
 			return false, listenerFull
@@ -176,13 +176,21 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 		s.overLimit++
 		c.overLimit = true
 	} else {
-		s.byListener[c.l.name]++
+		s.countLocked(c.l, 1)
 	}
 	s.stats.accepted.Add(1)
 	c.index = len(s.conns)
 	s.conns = append(s.conns, c)
 	s.wheel.add(c)
 	return true, listenerFull
+}
+
+// countLocked adds n to the number of connections that l has within the limits.
+func (s *Server) countLocked(l *listener, n int) {
+	s.byListener[l.name] += n
+	if l.inProcess {
+		s.dialed += n
+	}
 }
 
 func (s *Server) isOutOfMemory() bool { return s.opts.Memory.Level() >= memory.Refuse }
@@ -204,7 +212,7 @@ func (s *Server) remove(c *conn) {
 	if c.overLimit {
 		s.overLimit--
 	} else {
-		s.byListener[c.l.name]--
+		s.countLocked(c.l, -1)
 	}
 	if last == 0 && s.empty != nil {
 		close(s.empty)

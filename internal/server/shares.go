@@ -11,8 +11,8 @@ import (
 
 func (s *Server) initPools() {
 	s.allConns = limit.Pool{Limit: s.opts.MaxConn, Key: "maxConn"}
-	if s.fdLimited {
-		s.allConns.Key = "LimitNOFILE"
+	if s.files < s.opts.MaxConn { // connections from Dial belong to no pool
+		s.allConns.Limit, s.allConns.Key = s.files, "LimitNOFILE"
 	}
 	s.quicConns = limit.Pool{Limit: s.opts.MaxQUIC, Key: "memoryLimit", Parent: &s.allConns}
 }
@@ -54,7 +54,7 @@ func (s *Server) mayLinger(c *conn) bool {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	needsRoom := isCrowded(len(s.conns)-s.overLimit, s.opts.MaxConn) || isCrowded(s.byListener[c.l.name], c.l.maxConn) ||
+	needsRoom := isCrowded(len(s.conns)-s.overLimit, s.connLimitLocked()) || isCrowded(s.byListener[c.l.name], c.l.maxConn) ||
 		s.opts.Memory.Level() > memory.Normal
 	return s.stopping || !needsRoom
 }

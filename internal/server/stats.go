@@ -31,12 +31,12 @@ type counters struct {
 // Stats returns the current statistics.
 func (s *Server) Stats() Stats {
 	s.mu.Lock()
-	open := len(s.conns)
+	open, maxConns := len(s.conns), s.connLimitLocked()
 	s.mu.Unlock()
 	n := &s.stats
 	return Stats{
 		Open:       open,
-		Limit:      s.opts.MaxConn,
+		Limit:      maxConns,
 		Accepted:   n.accepted.Load(),
 		Refused:    n.refused.Load(),
 		BytesIn:    n.bytesIn.Load(),
