@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -211,12 +212,16 @@ func (c *Core) Close() error {
 	if !c.closeChains() {
 		return nil
 	}
+	var err error
 	unlock := c.queues.lockAll()
 	for q := range c.queues {
 		c.queues[q].snapshots.closeWriter()
+		if err == nil && c.keeper.Failed() == nil { // or the next start would read the queue again
+			err = c.queues[q].finishReleasesLocked()
+		}
 	}
 	unlock()
-	if err := c.keeper.Close(c.db); err != nil {
+	if err := errors.Join(err, c.keeper.Close(c.db)); err != nil {
 		return fmt.Errorf("close the session view: %w", err)
 	}
 	return nil

@@ -65,7 +65,8 @@ func nodeKey(node uint64) string {
 }
 
 // Tick performs the time-driven work: it appends heartbeats, fences silent nodes, forces overdue
-// takeovers and advances snapshots. Call it about ten times per heartbeat interval.
+// takeovers, advances snapshots and releases the keys of fenced nodes. Call it about ten times per
+// heartbeat interval.
 func (c *Core) Tick() {
 	if c.isClosed() {
 		return
@@ -80,6 +81,7 @@ func (c *Core) Tick() {
 	e.run(c.env)
 	c.forceTakeovers()
 	c.continueSnapshots(now)
+	c.continueReleases()
 }
 
 // tick does the per-queue part of Tick.

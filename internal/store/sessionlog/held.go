@@ -82,7 +82,7 @@ func (f *willFinder) isJustHeldLocked(key string, session *view.Head, now time.T
 	}
 	if !session.Stopped {
 		p := qu.peers[uint64(session.Run)]
-		return p != nil && p.fenced && f.opts.Now().Sub(p.fencedAt) < noticeTime, nil
+		return p != nil && p.fenced && (p.release.pending || f.opts.Now().Sub(p.release.lastAt) < noticeTime), nil
 	}
 
 	h, err := f.view.headOf(key)

@@ -109,10 +109,32 @@ func (m migrationRule) checkFence(x *txn, r *record, node uint64, p *peer) (bool
 	case !step.MayHaveFenced():
 		return false, nil
 	}
-	if err := x.eachOwned(node, func(key string) error { return m.distrust(x, key) }); err != nil {
+	if err := m.distrustOwned(x, node); err != nil {
 		return false, err
 	}
 	return false, x.fenceShares(node, func(filter string, _ *share) error { return m.distrust(x, shareName(filter)) })
+}
+
+// distrustOwned calls distrust for each key that a node owns, which ends that ownership.
+func (m migrationRule) distrustOwned(x *txn, node uint64) error {
+	for {
+		keys, err := x.listOwned(node, "")
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if err := m.distrust(x, key); err != nil {
+				return err
+			}
+		}
+		if len(keys) < orphanChunk {
+			return nil
+		}
+		// after a crash, the fence is replayed and handles the remaining keys
+		if err := x.Apply(); err != nil {
+			return err
+		}
+	}
 }
 
 // distrust discards everything about a key except the offset of its last record.

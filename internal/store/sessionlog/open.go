@@ -27,6 +27,9 @@ func (c *Core) openView() error {
 func (qu *queue) encode(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, qu.next), qu.origin)
 	b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, qu.sessions), qu.firstTime), qu.clock)
+	if qu.isReleasingLocked() { // after a crash, the queue is read again
+		return b
+	}
 	return append(b, qu.bookmark...)
 }
 

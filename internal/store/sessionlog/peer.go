@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // peer is an entry in a queue's node table, which lists the nodes that have written to the queue.
@@ -25,6 +24,7 @@ type peer struct {
 	fate          store.NodeFate
 	fencedAt      time.Time
 	lastHeartbeat int64 // the value of time before the fence
+	release       release
 
 	// The remaining fields use this process's clock and are not persisted.
 	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
@@ -119,6 +119,11 @@ func (x *txn) addPeer(node uint64) error {
 func (x *txn) forgetFencedPeers() error {
 	for node, p := range x.peers {
 		if p.fenced && x.clock-p.time >= fencedPeerTTL {
+			for p.release.pending { // the log's clock has jumped
+				if err := x.releaseChunk(node, p); err != nil {
+					return err
+				}
+			}
 			delete(x.peers, node)
 			if err := x.Delete(numberKey(keyPeer, x.q, node, "")); err != nil {
 				return err
@@ -220,65 +225,13 @@ func (x *txn) applyFence(r *record) (bool, error) {
 	if r.node == node {
 		p.fate = store.NodeLeft
 	}
-	if err := x.eachOwned(node, x.orphanOne); err != nil {
+	if err := x.beginRelease(node, p); err != nil {
 		return false, err
 	}
 	if err := x.fenceShares(node, x.putShare); err != nil {
 		return false, err
 	}
-	if err := x.DeleteCheckpoint(int64(node)); err != nil {
-		return false, err
-	}
 	return true, x.putPeer(node, p)
-}
-
-// orphanChunk is the number of keys released per batch when a node is fenced. It bounds the memory
-// needed for a node with many clients.
-const orphanChunk = 1000
-
-// eachOwned calls disown for each key that a node owns. disown must end that ownership, or the loop
-// would not terminate.
-func (x *txn) eachOwned(node uint64, disown func(key string) error) error {
-	prefix := numberKey(keyOwned, x.q, node, "")
-	for {
-		var keys []string
-		err := x.Each(prefix, func(dbKey, _ []byte) error {
-			if len(keys) == orphanChunk {
-				return kv.Stop
-			}
-			_, key := splitNumber(dbKey)
-			keys = append(keys, key)
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		for _, key := range keys {
-			if err := disown(key); err != nil {
-				return err
-			}
-		}
-		if len(keys) < orphanChunk {
-			return nil
-		}
-		// after a crash, the fence is replayed and handles the remaining keys
-		if err := x.Apply(); err != nil {
-			return err
-		}
-	}
-}
-
-// orphanOne releases a key whose owner has been fenced, and stores the updated head.
-func (x *txn) orphanOne(key string) error {
-	prev, err := x.head(key)
-	if err != nil || prev == nil {
-		return err
-	}
-	h := *prev
-	if err := x.orphan(key, &h); err != nil {
-		return err
-	}
-	return x.put(key, prev, &h)
 }
 
 // orphan ends the ownership of a key whose owner will not report the session's position, and treats

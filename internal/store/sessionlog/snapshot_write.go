@@ -66,7 +66,7 @@ func (qu *queue) mayBeginSnapshotLocked(now time.Time) bool {
 	if now.Sub(qu.heartbeats.lastReadAt) > 2*qu.opts.HeartbeatInterval || !qu.admission.granted || qu.admission.refusal != nil {
 		return false
 	}
-	if s.status == synced && !qu.isSnapshotDueLocked() {
+	if qu.isReleasingLocked() || (s.status == synced && !qu.isSnapshotDueLocked()) {
 		return false
 	}
 	if qu.awaitsSyncedNodeLocked() {
@@ -156,7 +156,9 @@ func (qu *queue) startWriterLocked() error {
 	s := &qu.snapshots
 	s.closeWriter()
 	chunkBytes := min(qu.opts.Snapshots.ChunkBytes, qu.writer.maxBatchBytes(qu.number))
-	if qu.writer.isClosed() || qu.awaitsSyncedNodeLocked() {
+	// A fence often shares a message with the begin record, because this node takes over the dead
+	// node's snapshots at the same moment. The attempt then times out, and is repeated.
+	if qu.writer.isClosed() || qu.awaitsSyncedNodeLocked() || qu.isReleasingLocked() {
 		return nil
 	}
 	w := &snapshotWriter{

@@ -23,6 +23,8 @@ type txn struct {
 	rec       *view.Record
 	shares    []shareChange // groups that the current record has changed
 
+	defersRelease bool // a fence may leave keys to later transactions (release.go)
+
 	droppedWills int64 // wills dropped because their client had too many pending
 	malformed    error // why part of the current record was skipped, or nil
 }
@@ -52,7 +54,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		o.accepted, err = x.applyToPeers(r)
 		return o, err
 	}
-	o.before, err = x.head(r.key)
+	o.before, err = x.releasedHead(r.key)
 	if err != nil {
 		return o, err
 	}
