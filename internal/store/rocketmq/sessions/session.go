@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 )
 
@@ -101,7 +102,7 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	add := func(key store.Queue) {
 		if !seen[key] {
 			seen[key] = true
-			ends = append(ends, store.Position{Queue: key, Offset: k.findEnd(ctx, key)})
+			ends = append(ends, store.Position{Queue: key})
 		}
 	}
 
@@ -120,6 +121,13 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 			add(p.Queue)
 		}
 	}
+
+	// The CONNECT waits for this, and so do those of all other clients of a node that has crashed.
+	pending := make([]*store.Position, len(ends))
+	for i := range ends {
+		pending[i] = &ends[i]
+	}
+	cluster.ForEachParallel(pending, func(end *store.Position) { end.Offset = k.findEnd(ctx, end.Queue) })
 	return ends
 }
 
