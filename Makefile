@@ -108,8 +108,8 @@ fuzz: ## runs every fuzz target for FUZZTIME
 bench: ## compares with other brokers, measures the cost on RocketMQ, and writes bench/RESULTS.md
 	go -C bench run .
 
-bench-fleet: ## runs device fleets on both stores and on mosquitto, and writes bench/FLEET.md; DEVICES=1000000 writes bench/STORED.md
-	go -C bench run ./fleet $(if $(DEVICES),-devices $(DEVICES))
+bench-fleet: ## runs device fleets on both stores and on mosquitto, and writes bench/FLEET.md; DEVICES=1000000 writes bench/STORED.md, CONNECTED=200000 bench/CONNECTED.md
+	go -C bench run ./fleet $(if $(DEVICES),-devices $(DEVICES)) $(if $(CONNECTED),-connected $(CONNECTED))
 
 capacity: ## measures how cost grows with connections, filters and more; writes bench/CAPACITY.md
 	go -C bench run . -grow

@@ -45,12 +45,15 @@ type client struct {
 	done   chan struct{}
 }
 
+// retryDelay is how long a device waits after it was refused.
+const retryDelay = 200 * time.Millisecond
+
 var dials atomic.Uint32
 
 // connect returns once the broker has accepted the device and its subscription. If the broker
 // refuses the connection, the device retries, as real devices do.
 func (l *lab) connect(n *peer.Process, d device) *client {
-	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil; l.pause(200 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil; l.pause(retryDelay) {
 		c := &client{l: l, wake: make(chan struct{}, 1), done: make(chan struct{})}
 		err := c.open(n, &d)
 		if err == nil {
@@ -108,30 +111,37 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 func (c *client) exchange(request []byte, want byte) (p minimqtt.Packet, err error) {
 	_, err = c.conn.Write(request)
 	if err == nil {
-		err = c.next(&p, make([]byte, 0, 64))
+		err = readPacket(c.in, &p, make([]byte, 0, 64))
 	}
-	if err == nil && (p.Kind != want || (want == minimqtt.CONNACK && p.Code != 0) || p.Code >= 0x80) {
-		err = fmt.Errorf("got a packet of type %d with code %#x", p.Kind, p.Code)
+	if err == nil {
+		err = checkResponse(&p, want)
 	}
 	return p, err
 }
 
-// next reads a packet into buf, and discards the part of a payload that does not fit.
-func (c *client) next(p *minimqtt.Packet, buf []byte) error {
-	first, err := c.in.ReadByte()
+func checkResponse(p *minimqtt.Packet, want byte) error {
+	if p.Kind != want || (want == minimqtt.CONNACK && p.Code != 0) || p.Code >= 0x80 {
+		return fmt.Errorf("got a packet of type %d with code %#x", p.Kind, p.Code)
+	}
+	return nil
+}
+
+// readPacket reads a packet into buf, and discards the part of a payload that does not fit.
+func readPacket(in *bufio.Reader, p *minimqtt.Packet, buf []byte) error {
+	first, err := in.ReadByte()
 	if err != nil {
 		return err
 	}
-	length, err := binary.ReadUvarint(c.in)
+	length, err := binary.ReadUvarint(in)
 	if err != nil {
 		return err
 	}
 	kept := min(int(length), cap(buf)-3)
 	buf = binary.AppendUvarint(append(buf[:0], first), uint64(kept))
-	if _, err := io.ReadFull(c.in, buf[len(buf):len(buf)+kept]); err != nil {
+	if _, err := io.ReadFull(in, buf[len(buf):len(buf)+kept]); err != nil {
 		return err
 	}
-	if _, err := c.in.Discard(int(length) - kept); err != nil {
+	if _, err := in.Discard(int(length) - kept); err != nil {
 		return err
 	}
 	_, err = p.Parse(buf[:len(buf)+kept])
@@ -146,7 +156,7 @@ func (c *client) read(d *device) {
 	var p minimqtt.Packet
 	var acks []byte
 	for buf := make([]byte, 0, 256); ; {
-		err := c.next(&p, buf)
+		err := readPacket(c.in, &p, buf)
 		if err == nil && p.Kind == minimqtt.PUBLISH {
 			acks = minimqtt.AppendAck(acks, minimqtt.PUBACK, p.ID)
 		}

@@ -80,3 +80,38 @@ func TestStoredFleet(t *testing.T) {
 		t.Errorf("wrote %v", files)
 	}
 }
+
+// TestMain lets the connected scenarios start the test binary as their node.
+func TestMain(m *testing.M) {
+	serveIfHost()
+	m.Run()
+}
+
+// The large node goes through every phase on both stores, and loses nothing.
+func TestConnectedFleet(t *testing.T) {
+	module, err := filepath.Abs("..")
+	testutil.Must(t, err)
+	t.Chdir(t.TempDir())
+	testutil.Must(t, run(options{
+		targets: strings.Join(allTargets, ","), dir: t.TempDir(), module: module, divide: 200,
+		connected: 200, duration: 100 * time.Millisecond,
+	}))
+
+	report, err := os.ReadFile("CONNECTED.md")
+	testutil.Must(t, err)
+	for line, stores := range map[string]int{
+		"| figure | 20 devices | 200 devices |":        2,
+		"| broadcast, missing messages | 0 | 0 |":      2,
+		"| shutdown, stored every session | 1 | 1 |":   2,
+		"| all links break, missing wills | 0 | 0 |":   2,
+		"| crash, missing wills | 0 | 0 |":             1,
+		"| crash, refused CONNECTs of new client IDs ": 1,
+	} {
+		if n := strings.Count(string(report), line); n != stores {
+			t.Errorf("%q occurs %d times, want %d:\n%s", line, n, stores, report)
+		}
+	}
+	if files, _ := filepath.Glob("*"); !slices.Equal(files, []string{"CONNECTED.md", "connected.csv"}) {
+		t.Errorf("wrote %v", files)
+	}
+}

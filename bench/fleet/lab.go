@@ -121,6 +121,10 @@ func (l *lab) startBroker(settings []string) *peer.Process {
 		kinds := peer.Kinds()
 		kind = kinds[slices.IndexFunc(kinds, func(k peer.Kind) bool { return k.Name == mosquitto })]
 	}
+	return l.startKind(kind)
+}
+
+func (l *lab) startKind(kind peer.Kind) *peer.Process {
 	n, err := peer.Start(kind, l.base, l.base)
 	if err == nil {
 		l.nodes = append(l.nodes, n)

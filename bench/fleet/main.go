@@ -7,6 +7,7 @@
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
 //	go run ./fleet -devices 1000000     only a large stored fleet, to STORED.md and stored.csv
+//	go run ./fleet -connected 200000    only a large node, to CONNECTED.md and connected.csv
 //
 // Most scenarios run at two or three sizes. The command needs Linux, a limit of 20,000 open files,
 // mosquitto on the PATH, and a JDK for RocketMQ.
@@ -34,16 +35,21 @@ type options struct {
 	binary       string
 	divide       int
 	devices      int
+	connected    int
+	profiles     string
 	duration     time.Duration
 	idle         time.Duration
 }
 
 func main() {
+	serveIfHost()
 	var o options
 	flag.StringVar(&o.run, "run", "", "run only the scenarios whose name matches this regular expression")
 	flag.StringVar(&o.targets, "targets", strings.Join(allTargets, ","), "comma-separated list of brokers to measure")
-	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: FLEET.md, or STORED.md with -devices)")
+	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: FLEET.md, STORED.md or CONNECTED.md)")
 	flag.IntVar(&o.devices, "devices", 0, "instead of the usual scenarios, measure this many stored sessions on RocketMQ")
+	flag.IntVar(&o.connected, "connected", 0, "instead of the usual scenarios, measure a node with this many connected devices")
+	flag.StringVar(&o.profiles, "profiles", "", "with -connected, an existing directory in which to keep the CPU profile of each phase")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
 	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
@@ -86,12 +92,9 @@ func run(o options) (err error) {
 		return fmt.Errorf("unknown target %q; valid targets are %s", targets[i], strings.Join(allTargets, ", "))
 	}
 
-	selected, out := scenarios(), cmp.Or(o.out, "FLEET.md")
-	if o.devices != 0 {
-		if o.devices < minStoredDevices {
-			return fmt.Errorf("-devices must be at least %d", minStoredDevices)
-		}
-		selected, out = []scenario{storedScenario(o.devices)}, cmp.Or(o.out, "STORED.md")
+	selected, out, err := o.selectScenarios()
+	if err != nil {
+		return err
 	}
 
 	b := &bench{options: o}
@@ -120,10 +123,30 @@ func run(o options) (err error) {
 		}
 		results.add(&s, rows)
 	}
-	return errors.Join(failures, results.save(out, b.header()))
+	return errors.Join(failures, results.save(cmp.Or(o.out, out), b.header()))
+}
+
+// selectScenarios returns the scenarios that -run chooses from, and the default name of the report.
+func (o *options) selectScenarios() (selected []scenario, out string, err error) {
+	switch {
+	case o.connected != 0 && (o.devices != 0 || o.binary != ""):
+		return nil, "", errors.New("-connected cannot be combined with -devices or -binary")
+	case o.connected != 0 && o.connected < minConnectedDevices:
+		return nil, "", fmt.Errorf("-connected must be at least %d", minConnectedDevices)
+	case o.connected != 0:
+		return connectedScenarios(o.connected), "CONNECTED.md", nil
+	case o.devices != 0 && o.devices < minStoredDevices:
+		return nil, "", fmt.Errorf("-devices must be at least %d", minStoredDevices)
+	case o.devices != 0:
+		return []scenario{storedScenario(o.devices)}, "STORED.md", nil
+	}
+	return scenarios(), "FLEET.md", nil
 }
 
 func (b *bench) build() error {
+	if b.connected != 0 { // this program is the node
+		return nil
+	}
 	if b.binary == "" {
 		return peer.Build(b.module, b.base, "rocketmqtt")
 	}

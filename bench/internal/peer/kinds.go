@@ -68,6 +68,19 @@ func (k Kind) WithSlowSyncs(delay time.Duration) Kind {
 	return k
 }
 
+// WithProgram returns the kind with another program, which takes the same arguments.
+func (k Kind) WithProgram(path string) Kind {
+	original := k.args
+	k.args = func(s site) ([]string, error) {
+		args, err := original(s)
+		if err != nil {
+			return nil, err
+		}
+		return append([]string{path}, args[1:]...), nil
+	}
+	return k
+}
+
 const noExporter = "exporterPort=off"
 
 // Node returns a Kind that runs rocketmqtt with the given settings and with its metrics port

@@ -81,9 +81,12 @@ func (p *Process) Resume() error { return p.run() }
 // DataDir returns the broker's data directory.
 func (p *Process) DataDir() string { return filepath.Join(p.dir, "data") }
 
+// LogFile returns the file with the broker's output since it last started.
+func (p *Process) LogFile() string { return filepath.Join(p.dir, "log") }
+
 // prepare chooses the ports and creates the broker's data directory and configuration.
 func (p *Process) prepare(k Kind, programs string) error {
-	port, err := freePort()
+	port, err := FreePort()
 	if err != nil {
 		return err
 	}
@@ -103,7 +106,7 @@ func (p *Process) prepare(k Kind, programs string) error {
 	if err != nil || !k.metrics {
 		return err
 	}
-	port, err = freePort()
+	port, err = FreePort()
 	p.Metrics = fmt.Sprintf("http://127.0.0.1:%d/metrics", port)
 	p.args[slices.Index(p.args, noExporter)] = fmt.Sprint("exporterPort=", port)
 	return err
@@ -111,7 +114,7 @@ func (p *Process) prepare(k Kind, programs string) error {
 
 // run starts the program and returns once it accepts connections.
 func (p *Process) run() error {
-	log, err := os.Create(filepath.Join(p.dir, "log"))
+	log, err := os.Create(p.LogFile())
 	if err != nil {
 		return err
 	}
@@ -150,7 +153,7 @@ func (p *Process) await() error {
 }
 
 func (p *Process) log() string {
-	b, err := os.ReadFile(filepath.Join(p.dir, "log"))
+	b, err := os.ReadFile(p.LogFile())
 	if err != nil {
 		return err.Error()
 	}
@@ -191,7 +194,8 @@ func (p *Process) end(signal syscall.Signal) error {
 	return nil
 }
 
-func freePort() (uint16, error) {
+// FreePort returns a TCP port on the loopback address that is not in use.
+func FreePort() (uint16, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
