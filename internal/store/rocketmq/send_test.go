@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -194,5 +195,38 @@ func TestQoS0CompletesImmediately(t *testing.T) {
 		}
 		close(release)
 		testutil.Eventually(t, "the message is counted as dropped", func() bool { return s.stats.DroppedQoS0.Load() == 1 })
+	})
+}
+
+// The publisher's first message would start a request that the others miss.
+func TestWindowTakesOneRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, window, windows = 20 * time.Millisecond, 10, 30
+		f := testkit.StartFakeCluster(t, 1, "t")
+		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Delay: roundTrip} }
+		s := startStore(t, f, Options{})
+		acks := make(store.Waiter, window)
+		pipeline := func(window, total int) (roundTrips float64) {
+			began := time.Now()
+			for i := range total + window {
+				if i >= window {
+					testutil.Must(t, (<-acks).Err)
+				}
+				if i < total {
+					<-time.After(100 * time.Microsecond)
+					s.publish("t/1", fmt.Sprint(i), acks, 0)
+				}
+			}
+			return float64(time.Since(began)) / float64(roundTrip)
+		}
+		pipeline(1, 1) // looks up the route
+
+		if each := pipeline(window, window*windows) / windows; each > 1.25 {
+			t.Errorf("a window takes %.2f round trips", each)
+		}
+		// The first message waits in vain for the rest of the window, and only the timer ends that.
+		if took := pipeline(1, 10); took > 10.6 {
+			t.Errorf("10 messages in sequence take %.2f round trips", took)
+		}
 	})
 }

@@ -116,6 +116,7 @@ func (o *Outbox) PutEncoded(e *Item, raw []byte) {
 
 func (o *Outbox) addLocked(e *Item, raw []byte) {
 	o.findBatchLocked(e.Size, e.HasLMQs, true).addRaw(e, raw)
+	o.noteArrivalLocked(e)
 }
 
 // unlockAndSend releases o.mu, and sends the next batch unless one is in flight.

@@ -36,7 +36,8 @@ type batch struct {
 	oldest time.Time // no item was accepted earlier
 	lmq    bool      // some items have LMQs, so the messages are sent individually; see unbatched
 
-	req remoting.SendRequest
+	req    remoting.SendRequest
+	sentAt time.Time // when the last request was made
 	// Calls Outbox.handleResponse with this batch; cached to avoid an allocation per request.
 	onResponse func(remoting.SendResult, error)
 

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/gather"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
@@ -37,6 +38,9 @@ type Outbox struct {
 	// Maximum number of messages in a new batch; reduced while the broker is busy.
 	limit int
 	acked int64 // broker offset just after the last acknowledged message; 0 if unknown
+
+	gather      gather.Policy
+	gatherTimer *time.Timer // nil until a batch waits for more messages
 
 	announced   []announced    // messages that are waiting for the session log, in order
 	announcedIn map[stream]int // their number in each stream
@@ -86,6 +90,7 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	}
 	e.Deadline = o.producer.Deadline()
 	err := b.add(e, out)
+	o.noteArrivalLocked(e)
 	return err == nil, err
 }
 
@@ -131,7 +136,7 @@ func (o *Outbox) findBatchLocked(size int64, lmq, extra bool) *batch {
 // takeNextBatchLocked returns the batch to send now, or nil if a batch is already in flight or none
 // is waiting. The caller must hold o.mu, and must send the batch after releasing it.
 func (o *Outbox) takeNextBatchLocked() *batch {
-	if o.inFlight != nil {
+	if o.inFlight != nil || o.isGatheringLocked() {
 		return nil
 	}
 	for len(o.queue) > 0 {
@@ -176,6 +181,7 @@ func (o *Outbox) send(b *batch) {
 	if b.firstSentAt == 0 {
 		b.firstSentAt = p.now()
 	}
+	b.sentAt = time.Now()
 	if b.lmq {
 		o.sendSingly(b, addr)
 		return
@@ -206,6 +212,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	o.limit = min(o.limit*2, MaxBatchMessages)
 	o.addOutcomeLocked(outcome{b: b, items: b.items, first: res.QueueOffset, err: err})
 	o.inFlight, o.requested = nil, false
+	o.beginGatheringLocked(b)
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
