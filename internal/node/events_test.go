@@ -52,8 +52,8 @@ func (s blockingStore) Close() error {
 	return nil
 }
 
-// A store that does not accept events delays shutdown by at most two thirds of stopTimeout, and
-// does not make the shutdown fail.
+// An embedded store that does not accept events delays shutdown by at most stopTimeout, and does
+// not make the shutdown fail.
 func TestStopWithPendingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(testutil.LogBuffer)
@@ -70,7 +70,7 @@ func TestStopWithPendingEvents(t *testing.T) {
 		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(begun); took != 6*time.Second {
+		if took := time.Since(begun); took != cfg.Shutdown.Timeout {
 			t.Errorf("shutdown took %v", took)
 		}
 		if !strings.Contains(log.String(), "2 client events were not stored") || n.events.Stats().Refused.Load() != 3 {

@@ -29,8 +29,11 @@ func (n *Node) Stop() error { return errors.Join(n.stopServing(), n.closePorts()
 func (n *Node) stopServing() error {
 	c := n.latestConfig()
 	until := time.Now().Add(c.Shutdown.DrainTime + c.Shutdown.Timeout)
-	// reserve the last third of the timeout for closing the store
-	early, cancelEarly := context.WithTimeout(context.Background(), c.Shutdown.DrainTime+c.Shutdown.Timeout*2/3)
+	var forStore time.Duration
+	if n.rocketmq != nil { // the embedded store closes without a timeout
+		forStore = c.Shutdown.Timeout / 3
+	}
+	early, cancelEarly := context.WithDeadline(context.Background(), until.Add(-forStore))
 	defer cancelEarly()
 	n.late.close()
 	n.deactivateConsole()
