@@ -184,7 +184,7 @@ func (s *loadedNode) report(l *lab) {
 var scaleOut = scenario{
 	name: "nodes", title: "Scaling out with a fixed fleet", per: "second", targets: []string{onRocketMQ}, sizes: []int{1, 3, 10},
 	columns: []string{colCPU, colRocketMQCPU, colRead, colP99},
-	about: "The same load is spread over a growing number of nodes, to check the model in [sizing.md](../docs/rocketmq/sizing.md):\n" +
+	about: "The same load is spread over a growing number of nodes, to check the [cost model](../docs/design/cost-model.md):\n" +
 		"2,000 telemetry messages per second from 1,000 devices, 20 commands per second, and 50 reconnects per\n" +
 		"second. No client subscribes to the telemetry. The latency column shows command delivery, or CONNACK for reconnects.",
 	run: func(l *lab, nodes int) {
