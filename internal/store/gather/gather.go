@@ -90,7 +90,8 @@ func (p *Policy) InRound() bool { return p.round.missing > 0 }
 
 // Arrived records that n records have been added to the next commit.
 func (p *Policy) Arrived(now time.Time, n int) {
-	if p.expire(now); !p.InRound() {
+	p.expire(now)
+	if !p.InRound() {
 		return
 	}
 	r := &p.round
@@ -108,7 +109,8 @@ func (p *Policy) Arrived(now time.Time, n int) {
 // Wait returns how much longer the next commit should wait, or 0 if it should begin now. Each
 // arrival changes the answer.
 func (p *Policy) Wait(now time.Time) time.Duration {
-	if p.expire(now); !p.InRound() || !p.pays() {
+	p.expire(now)
+	if !p.InRound() || !p.pays() {
 		return 0
 	}
 	return p.deadline().Sub(now)
