@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ const (
 	payloadSize = 128
 )
 
-// lab holds the brokers of a target, and the clients of the current operation. The first error closes
-// those clients, so that the operation runs to its end without waiting.
+// lab holds the brokers of a target, and the clients of the current operation. The first error
+// closes those clients, so that the operation runs to its end without waiting.
 type lab struct {
 	delay time.Duration
 	nodes []*peer.Process // one, or two on RocketMQ
@@ -167,7 +168,7 @@ func (c *client) read() (p minimqtt.Packet, err error) {
 		return p, err
 	}
 	header := binary.AppendUvarint([]byte{first}, length)
-	packet := append(header, make([]byte, length)...)
+	packet := slices.Concat(header, make([]byte, length))
 	if _, err := io.ReadFull(c.in, packet[len(header):]); err != nil {
 		return p, err
 	}

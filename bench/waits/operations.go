@@ -181,8 +181,8 @@ func windows(flags byte, publishers, window int) func(*lab) []time.Duration {
 	}
 }
 
-// scheduled publishes a QoS 1 message at each time that arrives on due, and returns the latencies of
-// the first total PUBACKs. After each of them, it calls acked.
+// scheduled publishes a QoS 1 message at each time that arrives on due, and returns the latencies
+// of the first total PUBACKs. After each of them, it calls acked.
 func (c *client) scheduled(topic string, total int, due <-chan time.Time, acked func()) (latencies []time.Duration) {
 	sent, done := make(chan time.Time, total), make(chan struct{})
 	defer close(done)

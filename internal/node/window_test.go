@@ -36,7 +36,8 @@ func TestWindowTakesOneSync(t *testing.T) {
 				t.Errorf("a window takes %.2f syncs", each)
 			}
 
-			// The first message waits in vain for the rest of the window, and only the timer ends that.
+			// The first message waits in vain for the rest of the window, and only the timer ends
+			// that.
 			for i, limit := range []float64{1.5, 1.05, 1.05} {
 				began = time.Now()
 				c.MustSend(c.Message("t", "x", 1))

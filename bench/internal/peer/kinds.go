@@ -248,7 +248,9 @@ var (
 		"devices", "devices-group", "backend-4k", "backend-128", "qos1-1to1", "qos2-1to1", "store-retained",
 		"puback", "rate-qos1", "connect",
 	}
-	slowDiskScenarios = []string{"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "fanin-qos1", "puback", "rate-qos1"}
+	slowDiskScenarios = []string{
+		"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "fanin-qos1", "puback", "rate-qos1",
+	}
 	natsSyncScenarios = []string{"backend-128", "puback"}
 	floorScenarios    = []string{"light-200", "backend-4k", "backend-128", "puback", "rate-qos1"}
 )

@@ -2,13 +2,13 @@
 // has just released.
 //
 // A publisher with a limited window sends its next messages as soon as it is acknowledged. Without
-// a wait, the first of them starts the next commit, and the others arrive just too late for it. Each
-// window then takes two commits instead of one.
+// a wait, the first of them starts the next commit, and the others arrive just too late for it.
+// Each window then takes two commits instead of one.
 //
 // Waiting does not help publishers that are far away or that send at their own pace. A Policy
 // therefore watches what arrives after every slow commit, whether it waits or not, and calculates
-// how much time waiting saves or would have saved. It waits only while that payoff is positive, so it
-// never has to delay a commit just to find out.
+// how much time waiting saves or would have saved. It waits only while that payoff is positive, so
+// it never has to delay a commit just to find out.
 //
 // The package does no I/O and reads no clock.
 package gather
@@ -31,8 +31,8 @@ const (
 	roundWeight = 0.25
 )
 
-// Policy is the state for one sequence of commits. It counts only the records whose writers wait for
-// the result. The zero value is ready to use, and is not safe for concurrent use.
+// Policy is the state for one sequence of commits. It counts only the records whose writers wait
+// for the result. The zero value is ready to use, and is not safe for concurrent use.
 type Policy struct {
 	cost   time.Duration // the part of a commit's duration that a larger batch shares
 	payoff float64       // the time that waiting saves per record, in units of cost
@@ -67,7 +67,10 @@ func (p *Policy) Committed(c Commit) {
 	p.estimateCost(c.Ended.Sub(c.Began), c.Bytes)
 	p.round = round{}
 	if p.cost >= minCost {
-		p.round = round{began: c.Ended, last: c.Ended, total: c.Released + c.Pending, missing: c.Released, readyAt: c.Ended, ready: c.Pending}
+		p.round = round{
+			began: c.Ended, last: c.Ended, total: c.Released + c.Pending, missing: c.Released,
+			readyAt: c.Ended, ready: c.Pending,
+		}
 	}
 }
 
@@ -84,8 +87,8 @@ func (p *Policy) estimateCost(took time.Duration, bytes int) {
 	}
 }
 
-// InRound reports whether a round is in progress. If not, Arrived and Wait do nothing, so the caller
-// need not read its clock.
+// InRound reports whether a round is in progress. If not, Arrived and Wait do nothing, so the
+// caller need not read its clock.
 func (p *Policy) InRound() bool { return p.round.missing > 0 }
 
 // Arrived records that n records have been added to the next commit.

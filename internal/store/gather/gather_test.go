@@ -78,7 +78,8 @@ func (s simulation) run(p *Policy) (each []latencies, all latencies) {
 			arriveUntil(now)
 		}
 		for p != nil && p.Wait(clock(now)) > 0 {
-			now += p.Wait(clock(now)).Truncate(time.Millisecond) + time.Millisecond // like Go's timers
+			// Go's timers are up to a millisecond late.
+			now += p.Wait(clock(now)).Truncate(time.Millisecond) + time.Millisecond
 			if len(future) > 0 {
 				now = min(now, future[0].at)
 			}

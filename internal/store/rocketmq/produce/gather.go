@@ -31,8 +31,9 @@ func (o *Outbox) noteArrivalLocked(e *Item) {
 	}
 }
 
-// isGatheringLocked reports whether the filling batch waits for more messages, and if so sets a timer
-// that sends it. A batch that has no room for another message like its last one does not wait.
+// isGatheringLocked reports whether the filling batch waits for more messages, and if so sets a
+// timer that sends it. A batch that has no room for another message like its last one does not
+// wait.
 func (o *Outbox) isGatheringLocked() bool {
 	if !o.gather.InRound() || len(o.queue) != 1 || o.waiters > 0 {
 		return false
