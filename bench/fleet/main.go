@@ -19,7 +19,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -147,12 +146,5 @@ func (b *bench) build() error {
 	if b.connected != 0 { // this program is the node
 		return nil
 	}
-	if b.binary == "" {
-		return peer.Build(b.module, b.base, "rocketmqtt")
-	}
-	binary, err := filepath.Abs(b.binary)
-	if err != nil {
-		return err
-	}
-	return os.Symlink(binary, filepath.Join(b.base, "rocketmqtt"))
+	return peer.BuildOrLink(b.module, b.base, b.binary)
 }

@@ -15,7 +15,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,7 +79,7 @@ func run(o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(base)) }()
-	if err := build(o, base); err != nil {
+	if err := peer.BuildOrLink(o.module, base, o.binary); err != nil {
 		return err
 	}
 	r.version = peer.Version(o.module, base, peer.Ours)
@@ -96,17 +95,6 @@ func run(o options) (err error) {
 		return err
 	}
 	return os.WriteFile(o.out, []byte(r.String()), 0o644) //nolint:gosec // the report is public
-}
-
-func build(o options, dir string) error {
-	if o.binary == "" {
-		return peer.Build(o.module, dir, peer.Ours)
-	}
-	binary, err := filepath.Abs(o.binary)
-	if err != nil {
-		return err
-	}
-	return os.Symlink(binary, filepath.Join(dir, peer.Ours))
 }
 
 // measure starts the brokers of a target, and returns the sorted durations of each operation.

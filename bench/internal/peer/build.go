@@ -40,6 +40,18 @@ func Build(module, dir string, names ...string) error {
 	return nil
 }
 
+// BuildOrLink puts rocketmqtt into dir. It links the given binary, or builds one if that is empty.
+func BuildOrLink(module, dir, binary string) error {
+	if binary == "" {
+		return Build(module, dir, Ours)
+	}
+	binary, err := filepath.Abs(binary)
+	if err != nil {
+		return err
+	}
+	return os.Symlink(binary, filepath.Join(dir, Ours))
+}
+
 // Version returns the version of a built or installed program. Built programs are in dir.
 func Version(module, dir, program string) string {
 	switch program {

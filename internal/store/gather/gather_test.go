@@ -13,7 +13,7 @@ type publisher struct {
 	window    int
 	roundTrip time.Duration
 	interval  time.Duration
-	random    bool // the intervals are those of a Poisson process
+	random    bool // arrivals follow a Poisson process
 }
 
 const (

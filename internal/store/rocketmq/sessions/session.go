@@ -122,7 +122,7 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 		}
 	}
 
-	// The CONNECT waits for this, and so do those of all other clients of a node that has crashed.
+	// After a node has crashed, the CONNECT of each of its clients waits for these requests.
 	pending := make([]*store.Position, len(ends))
 	for i := range ends {
 		pending[i] = &ends[i]
