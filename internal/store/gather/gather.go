@@ -27,7 +27,7 @@ const (
 	// The policy waits while that saves the average record this fraction of a commit. The margin
 	// keeps a few lucky arrivals from turning it on.
 	minPayoff = 0.2
-	// roundWeight is the weight of the latest round in the moving average of the payoff.
+	// roundWeight is the greatest weight of a round in the moving average of the payoff.
 	roundWeight = 0.25
 )
 
@@ -42,10 +42,11 @@ type Policy struct {
 // round is the time from the end of a commit until the records that it released have been replaced
 // by new ones, or are no longer expected. The zero value means that there is no round.
 type round struct {
-	began   time.Time
-	last    time.Time // the latest arrival, or began
-	total   int       // records that were released or pending when the round began
-	missing int       // released records that have not been replaced yet
+	began    time.Time
+	last     time.Time // the latest arrival, or began
+	released int       // records that the commit has released
+	total    int       // records that were released or pending when the round began
+	missing  int       // released records that have not been replaced yet
 
 	// Without a wait, the next commit would begin at readyAt. It would have the ready records, but
 	// not the late ones.
@@ -68,7 +69,7 @@ func (p *Policy) Committed(c Commit) {
 	p.round = round{}
 	if p.cost >= minCost {
 		p.round = round{
-			began: c.Ended, last: c.Ended, total: c.Released + c.Pending, missing: c.Released,
+			began: c.Ended, last: c.Ended, released: c.Released, total: c.Released + c.Pending, missing: c.Released,
 			readyAt: c.Ended, ready: c.Pending,
 		}
 	}
@@ -156,9 +157,12 @@ func (p *Policy) endRound(end time.Time) {
 		return
 	}
 
-	// A late record saves a commit, less the wait. The wait delays the ready records, and about as
-	// many that will arrive during the next commit.
+	// A late record saves a commit, less the wait. A ready record loses the wait.
 	waited := min(float64(end.Sub(r.readyAt))/float64(p.cost), 1)
-	saved := float64(r.late)*(1-waited) - 2*float64(r.ready)*waited
-	p.payoff += roundWeight * (min(saved/float64(r.total), 1) - p.payoff)
+	saved := float64(r.late)*(1-waited) - float64(r.ready)*waited
+
+	// If two groups of publishers take turns, only waiting for the larger one can pay, and it has
+	// to succeed only once. The rounds of the smaller group must not hide that.
+	weight := roundWeight * float64(r.released) / float64(r.total)
+	p.payoff += weight * (min(saved/float64(r.total), 1) - p.payoff)
 }

@@ -26,6 +26,8 @@ type simulation struct {
 	sync       time.Duration
 	perRecord  time.Duration // what each record adds to a commit, together with 4 KB
 	publishers []publisher
+	stagger    time.Duration // spreads the starts of the publishers, which divides them into groups
+	seed       uint64
 }
 
 type record struct {
@@ -41,7 +43,7 @@ func (l latencies) quantile(q float64) float64 { return float64(l[int(q*float64(
 // run returns the latencies of each publisher and of all together. p may be nil.
 func (s simulation) run(p *Policy) (each []latencies, all latencies) {
 	const commits = 2000
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2+s.seed))
 	clock := func(d time.Duration) time.Time { return time.Unix(0, 0).Add(d) }
 
 	var future, pending []record
@@ -50,7 +52,7 @@ func (s simulation) run(p *Policy) (each []latencies, all latencies) {
 		future = slices.Insert(future, i, r)
 	}
 	for i, pub := range s.publishers {
-		start := time.Duration(rng.Int64N(int64(pub.roundTrip + pub.interval)))
+		start := time.Duration(rng.Int64N(int64(pub.roundTrip + pub.interval + s.stagger)))
 		for n := range max(pub.window, 1) {
 			send(record{start + time.Duration(n)*perPacket, i})
 		}
@@ -138,6 +140,20 @@ func TestWindowTakesOneCommit(t *testing.T) {
 		t.Logf("%s: %.2f commits instead of %.2f", name, after, before)
 		if before < 1.8 || after > 1.3 {
 			t.Errorf("%s: a record takes %.2f commits with the policy and %.2f without it", name, after, before)
+		}
+	}
+}
+
+// Publishers that start at different times form two groups, which use every other commit. They need
+// a good part of a commit to send again, so merging the groups gains little in any single round.
+func TestAlternatingGroupsMerge(t *testing.T) {
+	const sync = 2 * time.Millisecond
+	publishers := times(20, publisher{window: 2, roundTrip: sync / 5})
+	for seed := range uint64(10) {
+		s := simulation{sync: sync, publishers: publishers, stagger: sync + sync/4, seed: seed}
+		_, all := s.run(new(Policy))
+		if commits := all.quantile(0.9) / float64(sync); commits > 1.3 {
+			t.Errorf("seed %d: a record takes %.2f commits", seed, commits)
 		}
 	}
 }
