@@ -40,6 +40,7 @@ const (
 	fanOut       = 1000
 	fanOutCredit = 32
 	fanIn        = 50
+	fanInWindow  = 10
 	filters      = 20_000
 	filterConns  = 20
 	retained     = 10_000
@@ -67,7 +68,7 @@ func scenarios() []scenario {
 			about: fmt.Sprintf("One publisher sends to %d subscribers of its topic, with at most %d messages in flight.",
 				fanOut, fanOutCredit),
 		},
-		fanInScenario(0), fanInScenario(1),
+		fanInScenario(0), fanInScenario(1), smallWindowFanInScenario(),
 		scenario{
 			name: "filters", title: "20,000 filters, QoS 0", unit: perSecond, run: filtersRun,
 			about: fmt.Sprintf(
@@ -151,16 +152,27 @@ func fanInScenario(qos byte) scenario {
 		about: fmt.Sprintf(
 			"%d publishers each have their own topic, and one subscriber receives them all through a wildcard. "+
 				"At most %d messages are in flight in total.", fanIn, credit0),
-		run: func(b *bench, p *peer.Process) (*outcome, error) {
-			s := load.Spec{
-				QoS: qos, Window: window, Credit: credit0,
-				Subscribers: []load.Subscriber{{Filters: []string{"bench/+/state"}, Streams: fanIn}},
-			}
-			for i := range fanIn {
-				s.Publishers = append(s.Publishers, load.Publisher{Topics: []string{fmt.Sprintf("bench/%d/state", i)}})
-			}
-			return b.run(p, s)
-		},
+		run: fanInRun(qos, window),
+	}
+}
+
+// smallWindowFanInScenario is limited by each publisher's window rather than by the deliveries.
+func smallWindowFanInScenario() scenario {
+	return scenario{
+		name: "fanin-window", title: fmt.Sprintf("Fan-in 50 to 1, %d in flight each, QoS 1", fanInWindow), unit: perSecond,
+		about: fmt.Sprintf("Like the fan-in above, but each publisher has at most %d unacknowledged messages.", fanInWindow),
+		run:   fanInRun(1, fanInWindow),
+	}
+}
+
+func fanInRun(qos byte, window int) func(*bench, *peer.Process) (*outcome, error) {
+	return func(b *bench, p *peer.Process) (*outcome, error) {
+		s := load.Spec{
+			QoS: qos, Window: window, Credit: credit0,
+			Subscribers: []load.Subscriber{{Filters: []string{"bench/+/state"}, Streams: fanIn}},
+		}
+		s.Publishers, _ = pairs(fanIn)
+		return b.run(p, s)
 	}
 }
 

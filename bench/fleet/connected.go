@@ -64,7 +64,7 @@ func connectedScenarios(devices int) []scenario {
 			"A second node joins before the *crash*, in which the first is killed with `kill -9`. Half of the devices start to return\n"+
 				"to the second node at once, while a new client ID connects to it ten times per second. The phase ends when they are\n"+
 				"back and the wills of the other half have arrived. Those devices then return too. From the crash on, the figures\n"+
-				"are those of the second node.",
+				"describe the second node.",
 			slices.Concat(first, []phase{crashPhase, breakPhase})...),
 	}
 }

@@ -249,7 +249,7 @@ var (
 		"puback", "rate-qos1", "connect",
 	}
 	slowDiskScenarios = []string{
-		"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "fanin-qos1", "puback", "rate-qos1",
+		"devices", "devices-group", "devices-tls", "backend-4k", "backend-128", "fanin-qos1", "fanin-window", "puback", "rate-qos1",
 	}
 	natsSyncScenarios = []string{"backend-128", "puback"}
 	floorScenarios    = []string{"light-200", "backend-4k", "backend-128", "puback", "rate-qos1"}
