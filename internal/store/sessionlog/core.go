@@ -73,6 +73,8 @@ type Options struct {
 	// Changes beyond the limit are refused [64 MiB].
 	MaxPending int64
 	ViewBytes  int64 // memory for the view's memtables and block cache [96 MiB]
+
+	chunk int // lets tests divide a fence with only a few keys [orphanChunk]
 }
 
 func (o Options) withDefaults() Options {
@@ -102,6 +104,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Timers = o.WithDefaults()
 	o.Snapshots.MinRecords = cmp.Or(o.Snapshots.MinRecords, 5000)
+	o.chunk = cmp.Or(o.chunk, orphanChunk)
 	o.ViewBytes = cmp.Or(o.ViewBytes, 96<<20)
 	o.Snapshots.ChunkBytes = cmp.Or(o.Snapshots.ChunkBytes, 128<<10)
 	if o.MaxPending == 0 {

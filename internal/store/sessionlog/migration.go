@@ -127,7 +127,7 @@ func (m migrationRule) distrustOwned(x *txn, node uint64) error {
 				return err
 			}
 		}
-		if len(keys) < orphanChunk {
+		if len(keys) < x.chunk {
 			return nil
 		}
 		// after a crash, the fence is replayed and handles the remaining keys

@@ -271,7 +271,7 @@ func (qu *queue) beginTxnLocked() *txn {
 	}
 	return &txn{
 		Txn: qu.view.beginTxn(), q: uint16(qu.number), rule: rule, clock: qu.clock, firstTime: qu.firstTime,
-		peers: qu.peers, now: qu.opts.Now(), defersRelease: qu.serving && qu.snapshots.status == synced,
+		peers: qu.peers, now: qu.opts.Now(), defersRelease: qu.serving && qu.snapshots.status == synced, chunk: qu.opts.chunk,
 	}
 }
 

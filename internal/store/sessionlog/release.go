@@ -65,7 +65,7 @@ func (x *txn) releaseChunk(node uint64, p *peer) error {
 			return err
 		}
 	}
-	if len(keys) == orphanChunk {
+	if len(keys) == x.chunk {
 		p.release = release{pending: true, from: keys[len(keys)-1], lastAt: x.now}
 		return nil
 	}
@@ -73,11 +73,11 @@ func (x *txn) releaseChunk(node uint64, p *peer) error {
 	return x.DeleteCheckpoint(int64(node))
 }
 
-// listOwned returns up to orphanChunk of the keys that a node owns, beginning at the given one.
+// listOwned returns up to a chunk of the keys that a node owns, beginning at the given one.
 func (x *txn) listOwned(node uint64, from string) (keys []string, err error) {
 	end := kv.PrefixEnd(numberKey(keyOwned, x.q, node, ""))
 	err = kv.Range(x.Batch(), numberKey(keyOwned, x.q, node, from), end, func(dbKey, _ []byte) error {
-		if len(keys) == orphanChunk {
+		if len(keys) == x.chunk {
 			return kv.Stop
 		}
 		_, key := splitNumber(dbKey)

@@ -84,7 +84,7 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, withDisk int64) {
 	s.note(stepStart, n.slot, 0, "", withDisk, int64(boolByte(n.legacy)))
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: simQueues, Log: n, Taken: n.taken, Now: func() time.Time { return s.now },
-		Timers: Timers{WillGrace: simCrashGrace}, Snapshots: s.snapshots, Finalize: true,
+		Timers: Timers{WillGrace: simCrashGrace}, Snapshots: s.snapshots, Finalize: true, chunk: s.chunk,
 		NewID: func() uint64 {
 			s.ids++
 			n.ids[s.ids] = true

@@ -86,6 +86,9 @@ func (s *sim) checkState(n *simNode, q int, keep bool) {
 	if snap := &qu.snapshots; snap.status != synced || (snap.latest.reset && qu.next <= snap.latest.end) {
 		return // a reset takes effect at its end record
 	}
+	if qu.isReleasingLocked() {
+		return // the state is compared once the fence has taken its full effect
+	}
 	first, known := s.states[n.seen[q]]
 	if !known && !keep {
 		return

@@ -24,6 +24,7 @@ var simEpoch = time.UnixMilli(1_700_000_000_000)
 type sim struct {
 	era       simEra
 	snapshots SnapshotLimits
+	chunk     int                     // see Options.chunk
 	states    map[int64]simQueueState // by the seq of the last record that was read
 	mayReset  [simQueues]bool
 
@@ -193,6 +194,9 @@ func newSim(seed uint64, era simEra) *sim {
 		stored: map[int64]int64{}, wills: map[int64]*simWill{}, connects: map[simSent]int{},
 	}
 	s.odds = s.drawOdds(seed%2 == 0)
+	if seed%4 == 3 {
+		s.chunk = 1
+	}
 	s.era, s.states = era, map[int64]simQueueState{}
 	s.snapshots = SnapshotLimits{MinRecords: []int64{40, 200, 1000}[s.rng.IntN(3)], ChunkBytes: []int{400, 2000, 1 << 20}[s.rng.IntN(3)]}
 	for q := range s.log {

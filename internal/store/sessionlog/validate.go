@@ -24,6 +24,7 @@ type txn struct {
 	shares    []shareChange // groups that the current record has changed
 
 	defersRelease bool // a fence may leave keys to later transactions (release.go)
+	chunk         int  // keys per batch of a fence
 
 	droppedWills int64 // wills dropped because their client had too many pending
 	malformed    error // why part of the current record was skipped, or nil
