@@ -4,7 +4,7 @@
 #   docker run -p 1883:1883 -v rocketmqtt:/data -e ROCKETMQTT_ALLOW_ANONYMOUS=true rocketmqtt
 #
 # packaging/Dockerfile builds the same image from the binaries of a release.
-FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.27 AS build
 ARG TARGETARCH
 ENV CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH
 WORKDIR /src

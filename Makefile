@@ -2,7 +2,7 @@
 
 SHELL := bash
 
-GOLANGCI_VERSION := v2.15.0
+GOLANGCI_VERSION := v2.16.0
 GOLANGCI         := .tools/golangci-lint-$(GOLANGCI_VERSION)
 FUZZTIME         ?= 60s
 BENCH            ?= .
@@ -90,16 +90,15 @@ $(GOLANGCI):
 	mv .tools/install/golangci-lint $@
 	rmdir .tools/install
 
-# Before version 1.27, Go may report the end of the fuzz time as a failure (golang/go#75804). A real
-# failure can be told apart because it saves its failing input. The fuzzer also minimizes every
-# input that adds coverage, which takes most of its time unless the attempts are limited.
+# The fuzzer minimizes every input that adds coverage, which takes most of its time unless the
+# attempts are limited.
 fuzz: ## runs every fuzz target for FUZZTIME
 	@set -eu; \
 	for dir in $$(grep -rlE '^func Fuzz' --include='*_test.go' internal | xargs -n1 dirname | sort -u); do \
 		for target in $$(go test -list '^Fuzz' ./$$dir | grep '^Fuzz'); do \
 			if out=$$(go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1000x ./$$dir 2>&1); then \
 				echo "$$dir $$target: $$(echo "$$out" | grep execs | tail -n 1)"; \
-			elif echo "$$out" | grep -q 'Failing input' || ! echo "$$out" | grep -q 'context deadline exceeded'; then \
+			else \
 				echo "$$dir $$target:"; echo "$$out"; exit 1; \
 			fi; \
 		done; \

@@ -30,8 +30,7 @@ func (h *harness) connectRaw(t *testing.T) *rawWebSocket {
 	t.Cleanup(func() { _ = nc.Close() })
 	testutil.Must(t, nc.SetDeadline(time.Now().Add(testutil.Timeout)))
 	c := &rawWebSocket{t, nc, bufio.NewReader(nc)}
-	send(t, c, []byte("GET /mqtt HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\n"+
-		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n"))
+	send(t, c, upgradeRequest("AAAAAAAAAAAAAAAAAAAAAA=="))
 	resp, err := http.ReadResponse(c.in, nil)
 	testutil.Must(t, err)
 	testutil.Must(t, resp.Body.Close())
@@ -41,9 +40,11 @@ func (h *harness) connectRaw(t *testing.T) *rawWebSocket {
 
 func (c *rawWebSocket) next() ws.OpCode {
 	c.t.Helper()
-	f, err := ws.ReadFrame(c.in)
+	header, err := ws.ReadHeader(c.in)
 	testutil.Must(c.t, err)
-	return f.Header.OpCode
+	_, err = c.in.Discard(int(header.Length))
+	testutil.Must(c.t, err)
+	return header.OpCode
 }
 
 // Pings continue whether the client answers correctly, without a mask, or not at all.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/eclipse/paho.golang/autopaho"
 	"github.com/eclipse/paho.golang/paho"
-	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -76,7 +75,7 @@ func (c *autopahoClient) connect(o connectOptions) (connected, error) {
 		OnConnectError:   func(err error) { keepFirst(failed, refusal(err)) },
 		OnConnectionDown: func() bool { return o.reconnect },
 	}
-	cfg.ClientID, cfg.Session = o.id, &pahoSession{State: state.NewInMemory()}
+	cfg.ClientID = o.id
 	if w := o.will; w != nil {
 		cfg.WillMessage = &paho.WillMessage{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}
 		cfg.WillProperties = &paho.WillProperties{WillDelayInterval: &o.willDelay}

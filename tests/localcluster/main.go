@@ -67,7 +67,7 @@ func checkJava(ctx context.Context) error {
 	const remedy = "Install it, and run make cluster again:\n" +
 		"  Debian, Ubuntu: sudo apt-get install default-jdk-headless maven\n" +
 		"  Fedora, RHEL:   sudo dnf install maven\n" +
-		"  macOS:          brew install --cask temurin@17 && brew install maven\n" +
+		"  macOS:          brew install --cask temurin@25 && brew install maven\n" +
 		"If it is installed outside PATH, set"
 	// Java 8 lacks this flag, and macOS has a java command even without a JDK.
 	if java, err := rocketmqtest.Java(); err != nil || exec.CommandContext(ctx, java, "--list-modules").Run() != nil {

@@ -1,5 +1,5 @@
 name: Set up
-description: Installs Go and a JDK, and restores the download caches.
+description: Installs Go, a JDK, Python and Node.js, and restores the download caches.
 
 runs:
   using: composite
@@ -7,14 +7,20 @@ runs:
     - uses: actions/setup-go@v5
       with:
         # A change is checked with the oldest supported Go, and the nightly jobs use the newest one.
-        # go.mod would select 1.26.0, without the later fixes.
-        go-version: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && '1.26.x' || 'stable' }}
+        # go.mod would select 1.27.0, without the later fixes.
+        go-version: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && '1.27.x' || 'stable' }}
         check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: actions/setup-java@v4
       with:
         distribution: temurin
-        java-version: "17"
+        java-version: "25"
+    - uses: actions/setup-python@v5
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-node@v4
+      with:
+        node-version-file: tests/e2e/package.json
     - uses: actions/cache@v4
       with:
         path: ~/.cache/rocketmqtt

@@ -46,14 +46,3 @@ func Wake(c chan<- struct{}) {
 	default:
 	}
 }
-
-// After is like time.After, but uses no timer if d has already passed. On the fake clock, the race
-// detector of Go 1.26 can crash when two goroutines receive from overdue timers at once.
-func After(d time.Duration) <-chan time.Time {
-	if d > 0 {
-		return time.After(d)
-	}
-	due := make(chan time.Time, 1)
-	due <- time.Now()
-	return due
-}

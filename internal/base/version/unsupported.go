@@ -5,4 +5,4 @@ package version
 // Pebble uses cockroachdb/swiss, which reads the runtime's private types and therefore refuses to
 // compile with a Go that it does not know. Its errors name neither the cause nor the remedy, so the
 // compiler is made to print both. The build constraint is the opposite of the one in swiss.
-var _ int = "rocketmqtt needs Go 1.26 or 1.27. To select a supported toolchain, run: export GOTOOLCHAIN=go1.27.3"
+var _ int = "rocketmqtt needs Go 1.27. To select a supported toolchain, run: export GOTOOLCHAIN=go1.27.5"

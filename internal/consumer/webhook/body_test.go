@@ -34,13 +34,12 @@ func build(t *testing.T, w *Config, posts []*consumer.Message, maxKept int) (hea
 	return req.Header, sent
 }
 
-// escapeReplacements gives U+FFFD one spelling. For an invalid byte, the reference writes the
-// escape sequence with Go 1.26, and the character itself with Go 1.27.
+// escapeReplacements gives U+FFFD one spelling. For an invalid byte, we write the escape
+// sequence, and the reference writes the character itself.
 func escapeReplacements(body []byte) []byte {
 	return bytes.ReplaceAll(body, []byte("\ufffd"), []byte(`\ufffd`))
 }
 
-// Our own spelling does not depend on the version of Go.
 func TestReplacementIsEscapedOnlyForInvalidBytes(t *testing.T) {
 	posts := messages("x")
 	posts[0].Topic = "\xff/\ufffd"

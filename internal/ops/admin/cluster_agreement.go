@@ -91,7 +91,7 @@ func (p *comparer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
-		case <-syncutil.After(compareInterval):
+		case <-time.After(compareInterval):
 		}
 	}
 }

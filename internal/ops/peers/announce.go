@@ -55,7 +55,7 @@ func (e *Exchange) keepAnnouncing() {
 		case <-e.ctx.Done():
 		case <-e.announce:
 			interval = minInterval
-		case <-syncutil.After(interval - minInterval):
+		case <-time.After(interval - minInterval):
 		}
 	}
 }

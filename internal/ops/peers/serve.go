@@ -79,7 +79,7 @@ func (e *Exchange) serve(l *lane, key requestKey, r *requestBody, repeats <-chan
 			return
 		case <-repeats:
 		case frame = <-result:
-			forget = syncutil.After(rememberFor)
+			forget = time.After(rememberFor)
 		}
 
 		ctx, cancel := context.WithTimeout(e.ctx, l.timeout)
@@ -109,7 +109,7 @@ func (e *Exchange) run(l *lane, r *requestBody) (answer answerBody) {
 	case l.running <- struct{}{}:
 		defer func() { <-l.running }()
 	case <-e.ctx.Done():
-	case <-syncutil.After(deadline - e.clock.now()):
+	case <-time.After(deadline - e.clock.now()):
 		return e.refuse(busy)
 	}
 	if e.clock.now() >= deadline || e.ctx.Err() != nil {

@@ -217,7 +217,11 @@ func TestDecodePaho5Packets(t *testing.T) {
 				if err != nil {
 					t.Fatalf("seed %d: Paho rejects %x: %v", seed, b, err)
 				}
-				body := bytes.Join(theirs.Buffers(), nil)
+				parts, err := theirs.Buffers()
+				if err != nil {
+					t.Fatalf("seed %d: Paho cannot encode %x: %v", seed, b, err)
+				}
+				body := bytes.Join(parts, nil)
 				ours := packetOf(typ)
 				if err := ours.Decode(V5, h.Flags, body); err != nil {
 					t.Fatalf("seed %d: we reject %x: %v", seed, body, err)

@@ -15,7 +15,7 @@ import (
 const (
 	fetchTimeout  = 10 * time.Minute // enough for about 90 MB per version on a slow connection
 	partialPrefix = "fetch-"         // prefix of directories that are still being filled
-	copyGoal      = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+	copyGoal      = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 )
 
 // pom returns a project that lists the given artifacts of RocketMQ. Maven adds their dependencies.

@@ -54,8 +54,8 @@ func (j *jsonRows) Read(p []byte) (int, error) {
 	j.room -= n
 	_, _ = j.lines.Write(p[:n])
 
-	// Since Go 1.27, the decoder reports an array that ends early as a syntax error. It passes the
-	// reader's own errors on in every version.
+	// The decoder would report an array that ends early as a syntax error, but it passes on the
+	// reader's own errors.
 	if j.inArray && errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -25,7 +24,7 @@ func (c *Cluster) runProbes(b *Broker) {
 	for c.Context.Err() == nil {
 		var due <-chan time.Time
 		if at := b.snapshot().nextTick(); !at.IsZero() {
-			due = syncutil.After(time.Until(at))
+			due = time.After(time.Until(at))
 		}
 
 		select {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -72,7 +71,7 @@ func (r *round) start(previous *round, delay time.Duration) {
 		select {
 		case <-previous.ctx.Done():
 		case <-r.ctx.Done():
-		case <-syncutil.After(delay):
+		case <-time.After(delay):
 		}
 	}
 
