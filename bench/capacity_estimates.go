@@ -28,16 +28,17 @@ const (
 	// brokerShare is the fraction of each resource that the broker may use. The rest is left for
 	// the operating system and for load peaks.
 	brokerShare = 0.5
-	// Under load, a message waits for the sync in progress and then for its own.
+	// Under load, a message waits at worst for the sync in progress and then for its own.
 	syncsPerAck = 2
 	retention   = 72 * time.Hour // the default of retentionTime
 )
 
 // hosts returns the example machines. The speeds of the Raspberry Pi are assumed, not measured.
+// Its core speed is relative to the AMD EPYC of the current report.
 func (c *capacity) hosts() []host {
 	sdCard := disk{syncLatency: 10 * time.Millisecond, writeRate: 10e6}
 	return []host{
-		{name: "Raspberry Pi 4, 2 GiB, 4 cores", memory: 2 * gib, cores: 4, coreSpeed: 0.25, diskSize: 32e9, disk: sdCard},
+		{name: "Raspberry Pi 4, 2 GiB, 4 cores", memory: 2 * gib, cores: 4, coreSpeed: 0.1, diskSize: 32e9, disk: sdCard},
 		{name: "4 GiB, 2 cores", memory: 4 * gib, cores: 2, coreSpeed: 1, diskSize: 100e9, disk: c.disk},
 		{name: "64 GiB, 16 cores", memory: 64 * gib, cores: 16, coreSpeed: 1, diskSize: 2000e9, disk: c.disk},
 	}
@@ -144,7 +145,9 @@ disk space. The estimates assume that:
 - Memory per item stays constant beyond the measured sizes.
 - A rate is limited by CPU time, the write rate or the sync latency. The table names the lowest limit.
 - The CPU limit is proportional to the number of cores. Only a %d-core machine was measured.
-- Under load, each message in flight waits for two syncs: the one in progress, and its own.
+- Under load, each message in flight waits for two syncs: the one in progress, and its own. That is
+  the worst case, because a slow disk [needs only one](../docs/design/embedded-log.md#gathering-a-window)
+  for publishers that keep their windows full.
 - The servers have disks as fast as the measured one. The speeds of the Raspberry Pi and its SD card
   are assumptions.
 
