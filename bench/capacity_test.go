@@ -52,11 +52,11 @@ func TestEstimates(t *testing.T) {
 	c.writeEstimates(&b)
 	for _, row := range []string{
 		"| idle connections | 250,000 | 510,000 | 8,300,000 |\n| QoS 1",
-		"one device with one message at a time | 96 | 900 | 900 |",
-		"devices with one message at a time | 10,000 (CPU) | 20,000 (CPU) | 160,000 (CPU) |",
+		"one device with one message at a time | 90 | 900 | 900 |",
+		"devices with one message at a time | 4,000 (CPU) | 20,000 (CPU) | 160,000 (CPU) |",
 		"pipelined clients | 12,000 (write rate) | 400,000 (CPU) | 510,000 (sync latency) |",
-		"pipelined clients | 500,000 (CPU) | 1,000,000 (CPU) | 8,000,000 (CPU) |",
-		"CONNECTs per second | 5,000 (CPU) | 10,000 (CPU) | 80,000 (CPU) |",
+		"pipelined clients | 200,000 (CPU) | 1,000,000 (CPU) | 8,000,000 (CPU) |",
+		"CONNECTs per second | 2,000 (CPU) | 10,000 (CPU) | 80,000 (CPU) |",
 		"3 days | 300 | 960 | 19,000 |",
 	} {
 		if !strings.Contains(b.String(), row) {
