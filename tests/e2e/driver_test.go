@@ -39,9 +39,10 @@ func python(t *testing.T, script string) *exec.Cmd {
 
 func mqttjs() library {
 	return library{
-		name:       "mqttjs-websocket",
-		versions:   []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5},
-		groupsUser: true,
+		name:        "mqttjs-websocket",
+		versions:    []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5},
+		groupsUser:  true,
+		knowsRetain: true,
 		open: func(t *testing.T, b *broker.Broker) func() client {
 			return startDriver(t, b, node(t, "mqttjs_driver.js")).client
 		},

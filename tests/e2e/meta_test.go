@@ -153,7 +153,7 @@ func TestMetaOff(t *testing.T) {
 				pub := open()
 				mustConnect(t, pub, connectOptions{version: v, id: fmt.Sprintf("%s-pub%d%s", topic, qos, payload)})
 				m := message{Topic: topic + "/retained", QoS: qos, Retain: true, Payload: []byte(payload)}
-				if l.knowsRetain { // the library refuses to send a retained message
+				if l.knowsRetain && v == mqtt.V5 { // the library refuses to send a retained message
 					if _, err := pub.publish(m); err == nil {
 						t.Errorf("QoS %d: the library published a retained message", qos)
 					}
