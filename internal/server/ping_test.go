@@ -23,17 +23,24 @@ type rawWebSocket struct {
 	in *bufio.Reader
 }
 
-// connectRaw opens a WebSocket, and sends CONNECT.
-func (h *harness) connectRaw(t *testing.T) *rawWebSocket {
+// upgradeRaw requests a WebSocket with the given handshake key, and returns the HTTP status.
+func (h *harness) upgradeRaw(t *testing.T, key string) (*rawWebSocket, int) {
 	nc, err := net.Dial("tcp", h.addr[WS])
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
 	testutil.Must(t, nc.SetDeadline(time.Now().Add(testutil.Timeout)))
 	c := &rawWebSocket{t, nc, bufio.NewReader(nc)}
-	send(t, c, upgradeRequest("AAAAAAAAAAAAAAAAAAAAAA=="))
+	send(t, c, []byte("GET /mqtt HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\n"+
+		"Sec-WebSocket-Key: "+key+"\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n"))
 	resp, err := http.ReadResponse(c.in, nil)
 	testutil.Must(t, err)
 	testutil.Must(t, resp.Body.Close())
+	return c, resp.StatusCode
+}
+
+// connectRaw opens a WebSocket, and sends CONNECT.
+func (h *harness) connectRaw(t *testing.T) *rawWebSocket {
+	c, _ := h.upgradeRaw(t, "AAAAAAAAAAAAAAAAAAAAAA==")
 	testutil.Must(t, ws.WriteFrame(c, ws.MaskFrame(ws.NewBinaryFrame(connect))))
 	return c
 }

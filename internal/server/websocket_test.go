@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
@@ -148,24 +147,10 @@ func TestWebSocketHandshake(t *testing.T) {
 func TestWebSocketAcceptsMalformedKeys(t *testing.T) {
 	h := start(t, Options{}, nil, Listener{Kind: WS})
 	for _, key := range []string{"abcdefghijklmnopqrstuvwx", "url-safe_base64-key_AA=="} {
-		nc, err := net.Dial("tcp", h.addr[WS])
-		testutil.Must(t, err)
-		t.Cleanup(func() { _ = nc.Close() })
-		testutil.Must(t, nc.SetDeadline(time.Now().Add(testutil.Timeout)))
-
-		send(t, nc, upgradeRequest(key))
-		resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
-		testutil.Must(t, err)
-		testutil.Must(t, resp.Body.Close())
-		if resp.StatusCode != http.StatusSwitchingProtocols {
-			t.Errorf("the key %q got %s", key, resp.Status)
+		if _, status := h.upgradeRaw(t, key); status != http.StatusSwitchingProtocols {
+			t.Errorf("the key %q got the status %d", key, status)
 		}
 	}
-}
-
-func upgradeRequest(key string) []byte {
-	return []byte("GET /mqtt HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Version: 13\r\n" +
-		"Sec-WebSocket-Key: " + key + "\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
 }
 
 // Packets may span frames, share a frame, be split over the fragments of a message, and be
