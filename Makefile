@@ -117,11 +117,11 @@ bench-waits: ## counts the syncs and round trips to RocketMQ for which each oper
 	go -C bench run ./waits
 
 microbench: ## runs the Go benchmarks that match BENCH
-	go test -tags long -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...
+	go test -tags long,nochecks -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...
 
 pgo: ## renews packaging/cpu.pgo, the profile that guides the compiler in the release build
 	set -eu; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
-	go build -trimpath -tags profile -o "$$dir" ./cmd/rocketmqtt; \
+	go build -trimpath -tags profile,nochecks -o "$$dir" ./cmd/rocketmqtt; \
 	PROFILE_DIR=$$dir go -C bench run . -binary "$$dir/rocketmqtt" -brokers rocketmqtt \
 		-run 4to4,fanin-qos1,fanout,filters,retained,devices,backend,puback,subscribe -rounds 1 -measure 5500ms >/dev/null; \
 	go tool pprof -proto -output packaging/cpu.pgo "$$dir"/*.cpu

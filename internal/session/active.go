@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -123,7 +124,7 @@ func (m *Manager) checkIdleClients(v []store.Position, now int64) {
 			err = fmt.Errorf("it lowers the checkpoint to %v", lowered)
 		}
 		if err != nil {
-			panic(fmt.Sprintf("checkpoint %v must not skip client %q: %v", v, c.id, err))
+			invariant.Violated("checkpoint %v must not skip client %q: %v", v, c.id, err)
 		}
 	}
 }

@@ -173,7 +173,6 @@ func BenchmarkCheckpoint(bench *testing.B) {
 	for _, sessions := range []int{100, 10_000} {
 		bench.Run(fmt.Sprint("idle=", sessions), func(bench *testing.B) {
 			b := newBroker(bench, onRealClock, noTicks)
-			b.m.checksIdle = false
 			for i := range sessions {
 				c := b.benchWith(&sink{}, &mqtt.Connect{Version: mqtt.V311, ClientID: fmt.Append(nil, "idle", i)})
 				filter := mqtt.SubscribeFilter{Filter: fmt.Append(nil, "devices/", i), QoS: 1}

@@ -44,10 +44,9 @@ type Manager struct {
 	closing  bool
 	impaired store.Impairment
 
-	active     activeClients
-	checksIdle bool         // see checkIdleClients
-	ticked     atomic.Int64 // counts the ticks, for tests
-	visited    []*Client    // reused by checkpoint
+	active  activeClients
+	ticked  atomic.Int64 // counts the ticks, for tests
+	visited []*Client    // reused by checkpoint
 
 	stopped sync.WaitGroup
 }

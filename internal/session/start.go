@@ -3,7 +3,6 @@ package session
 import (
 	"cmp"
 	"context"
-	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -22,7 +21,7 @@ func New(opts Options) (*Manager, error) {
 	if opts.Clock == nil {
 		opts.Clock = store.NewClock(opts.Now, opts.Now)
 	}
-	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1), checksIdle: testing.Testing()}
+	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
 	m.connections.IsolateUsers = opts.IsolateUsers

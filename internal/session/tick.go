@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -61,7 +62,7 @@ func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	slices.SortFunc(v, func(a, b store.Position) int { return cmp.Compare(a.Queue, b.Queue) })
 	now := m.now()
 	m.visited, _ = m.active.appendTo(m.visited[:0])
-	if m.checksIdle {
+	if invariant.Enabled {
 		m.checkIdleClients(v, now)
 	}
 	for _, c := range m.visited {
