@@ -1,7 +1,7 @@
 // Package sessionlog implements the session log, which lets several processes, called nodes, share
 // their sessions through a log that all of them read. The order of the records alone decides which
 // node owns a client ID and what its session contains; clocks and leases play no part in that.
-// docs/design/changelog.md describes the failure model, the invariants and the records.
+// docs/design/session-log.md describes the failure model, the invariants and the records.
 //
 // # Records
 //

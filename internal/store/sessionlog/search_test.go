@@ -14,7 +14,7 @@ import (
 )
 
 // The search runs two nodes, each with a real session.Manager and Core, through every order of
-// steps within a bound. docs/design/changelog.md describes the steps and the checks.
+// steps within a bound. docs/design/session-log.md describes the steps and the checks.
 //
 // A goroutine cannot be copied, so the search returns to a state by repeating the steps that led
 // there, with a new client ID. It stops at a state that it has already seen (search_state_test.go).
