@@ -30,7 +30,7 @@ func (e *env) newScheduler() *delayed.Scheduler {
 		IsBanned: func(client, user string) bool {
 			return e.opts.Bans != nil && e.opts.Bans.Check(client, user, netip.Addr{}) != nil
 		},
-		CheckRetain: func(m *store.Message) {
+		ApplyLimits: func(m *store.Message) {
 			if m.Retain && !e.opts.Capabilities.Retain { // it was enabled when the message arrived
 				e.clearRetain(m)
 			}

@@ -362,7 +362,7 @@ func (p *partition) decide(d *store.Delayed) (*store.Message, *atomic.Int64) {
 			"user", d.User, "topic", m.Topic)
 		return d.Withdrawal(), &p.stats.Banned
 	}
-	p.opts.CheckRetain(m)
+	p.opts.ApplyLimits(m)
 	return m, &p.stats.Published
 }
 
