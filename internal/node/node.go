@@ -293,7 +293,7 @@ func (n *Node) sessionOptions() session.Options {
 	}
 	if n.rocketmq != nil {
 		o.Now = n.steady.Now
-		o.HasOlderNodes = n.rocketmq.SessionLog().HasOlderNodes
+		o.AllSupport = n.rocketmq.SessionLog().AllSupport
 		proxies := n.rocketmq.Java() // clients can move between this node and Java proxies
 		o.Missed, o.Unacknowledged, o.SavePositions = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets
 	}

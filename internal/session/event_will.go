@@ -90,7 +90,7 @@ func (c *Client) storeEventWill() (connectedAt int64) {
 		return 0
 	}
 	// Version 0.3 would list the session, and could publish the event after the next connect event.
-	if m.opts.HasOlderNodes != nil && m.opts.HasOlderNodes() {
+	if m.opts.AllSupport != nil && !m.opts.AllSupport(store.FeatureEventWills) {
 		return 0
 	}
 	report := func(err error) {

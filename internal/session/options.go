@@ -120,8 +120,9 @@ type Options struct {
 	// stores no such events, and only publishes the earlier ones of a client that connects.
 	EventWills EventWills
 	Directory  store.Directory
-	// HasOlderNodes, if not nil, reports whether a node of the previous release shares the store.
-	HasOlderNodes func() bool
+	// AllSupport reports whether all nodes that share the store have a feature. It must not block,
+	// and is nil on a standalone node.
+	AllSupport func(store.Feature) bool
 	// Report, if not nil, is called whenever a client is refused, disconnected or throttled, or one
 	// of its operations fails. It may run on any goroutine with the client's locks held, so it must
 	// not block or call the client.

@@ -152,7 +152,7 @@ type laggingUsers struct {
 }
 
 func (l *laggingUsers) HasList() bool                               { return l.hasList }
-func (*laggingUsers) HasOldNodes() bool                             { return false }
+func (*laggingUsers) AllSupportUsers() bool                         { return true }
 func (*laggingUsers) Write(context.Context, iter.Seq[[]byte]) error { return nil }
 
 func (l *laggingUsers) CatchUp(context.Context, bool) (bool, error) {

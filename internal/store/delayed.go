@@ -97,7 +97,7 @@ func (d *Delayed) Withdrawal() *Message {
 // Size returns the number of bytes that d counts toward the limit.
 func (d *Delayed) Size() int64 {
 	n := len(d.Message.Topic) + len(d.Message.Payload) + len(d.Message.Forward) + len(d.Publisher)
-	// Every node must derive the same key from a will, and version f08bad05 stores no user for it.
+	// Every node must derive the same key from a will, and version 0.3 stores no user for it.
 	if !d.Message.Will {
 		n += len(d.User)
 	}

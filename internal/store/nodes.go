@@ -26,12 +26,18 @@ type NodeRecord struct {
 	Fate   NodeFate
 	Seen   time.Time // when this node last read one of its heartbeats
 	Fenced time.Time // when this node read its fence; zero if it did not, and assumes NodeLeft
-	TooOld bool      // its version does not use the Channel
+
+	Version    Version
+	HasVersion bool // false until one of its heartbeats has been read
 
 	// TimedOut is when this node last read, in any queue, that the same run was declared dead. A
 	// node can time out in one queue and stay alive in the others.
 	TimedOut time.Time
 }
+
+// Supports reports whether the node has the feature. A node whose version is not known yet is
+// assumed to have it.
+func (r NodeRecord) Supports(f Feature) bool { return !r.HasVersion || r.Version.Supports(f) }
 
 // Impairment is the reason why a node leaves its work to the others.
 type Impairment byte

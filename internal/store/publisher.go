@@ -9,7 +9,7 @@ import (
 
 // Publisher identifies who published a message. It comes from the authenticated connection and
 // never from the content of a packet. It is zero for the messages of operators and RocketMQ
-// applications, and for those that version f08bad05 or earlier stored.
+// applications, and for those that version 0.3 or earlier stored.
 type Publisher struct {
 	Client string
 	User   string // empty for an anonymous client

@@ -141,7 +141,7 @@ type SharePeer struct {
 
 // OfferExchange is the part of a report with which nodes pass on the messages that their own
 // members cannot receive; see session/share/offers.go. Each report replaces the previous value. The
-// store keeps it only in memory, and it is zero for a node of version f08bad05.
+// store keeps it only in memory, and it is zero for a node of version 0.3.
 type OfferExchange struct {
 	// Lineup identifies the node's current members and their permissions.
 	Lineup  uint64

@@ -109,7 +109,7 @@ type Ban struct {
 	Lifted  bool  `json:"lifted,omitempty"`
 	Keep    int64 `json:"keep,omitempty"` // when to delete the entry; 0 means never
 	// Purge removes the wills, delayed messages and retained messages of the client or user.
-	// Version f08bad05 ignores this field, and omits it when it shares the ban again. The complete
+	// Version 0.3 ignores this field, and omits it when it shares the ban again. The complete
 	// ban still wins in compare.
 	Purge bool `json:"purge,omitempty"`
 	// StoreExpires replaces Expires and Keep on a standalone node; see List.UseStoreClock.

@@ -48,8 +48,8 @@ type Options struct {
 type Cluster interface {
 	// HasList reports whether this node has ever read the whole list. It does not block.
 	HasList() bool
-	// HasOldNodes reports whether a live node would ignore the list.
-	HasOldNodes() bool
+	// AllSupportUsers is false if a live node would ignore the list (store.FeatureUsers).
+	AllSupportUsers() bool
 	// CatchUp merges the changes that other nodes have acknowledged. With toAdd, it also sets up
 	// what RocketMQ needs for the first user. current is false if a broker could not be read.
 	CatchUp(ctx context.Context, toAdd bool) (current bool, err error)

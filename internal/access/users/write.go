@@ -125,7 +125,7 @@ func (c *Change) maxSize() int64 {
 
 // prepare precedes each change, which then follows all acknowledged ones regardless of clocks.
 func (l *List) prepare(ctx context.Context, toAdd bool) (current bool, err error) {
-	if l.cluster != nil && l.cluster.HasOldNodes() {
+	if l.cluster != nil && !l.cluster.AllSupportUsers() {
 		return false, ErrOldNodes
 	}
 	return l.catchUp(ctx, toAdd)

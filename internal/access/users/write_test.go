@@ -22,7 +22,7 @@ type scriptedCluster struct {
 }
 
 func (*scriptedCluster) HasList() bool                                 { return true }
-func (*scriptedCluster) HasOldNodes() bool                             { return false }
+func (*scriptedCluster) AllSupportUsers() bool                         { return true }
 func (c *scriptedCluster) CatchUp(context.Context, bool) (bool, error) { return !c.isBlind, nil }
 
 func (c *scriptedCluster) Write(context.Context, iter.Seq[[]byte]) error {

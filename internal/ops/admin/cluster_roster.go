@@ -260,7 +260,7 @@ func (e *rosterEntry) state(now time.Time) NodeState {
 		return NodeDead
 	case e.record.Fate == store.NodeLeft:
 		return nodeStopped
-	case e.record.TooOld:
+	case !e.record.Supports(store.FeatureChannel):
 		return NodeTooOld
 	case !e.isFresh(now):
 		return NodeSilent

@@ -26,7 +26,7 @@ func (s *rosterScript) step(word string) {
 	id := 7 + uint64(max(last, 0))<<store.RunBits
 	switch word {
 	case "join", "old":
-		s.log = append(s.log, store.NodeRecord{ID: 7 + uint64(last+1)<<store.RunBits, Seen: s.now, TooOld: word == "old"})
+		s.log = append(s.log, store.NodeRecord{ID: 7 + uint64(last+1)<<store.RunBits, Seen: s.now, Version: 8, HasVersion: word == "old"})
 	case "die":
 		s.log[last].Fate, s.log[last].Fenced = store.NodeDead, s.now
 	case "leave":

@@ -36,7 +36,7 @@ func TestRoutesReportTheirCoverage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		standalone := New(admintest.Start(t, admintest.Options{}).Admin(), slog.New(slog.DiscardHandler))
 		clustered := New(admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-			admintest.JoinCluster(o, new(peerstest.Network), 1, store.NodeRecord{ID: 2, TooOld: true})
+			admintest.JoinCluster(o, new(peerstest.Network), 1, store.NodeRecord{ID: 2, Version: 8, HasVersion: true})
 		}}).Admin(), slog.New(slog.DiscardHandler))
 
 		for _, item := range clustered.huma.OpenAPI().Paths {

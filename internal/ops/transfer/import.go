@@ -125,7 +125,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		if err := c.CheckComplete(); err != nil {
 			return nil, err
 		}
-		if c.HasLegacyNodes() {
+		if !c.AllSupport(store.FeatureImports) {
 			return nil, ErrLegacyNodes
 		}
 	}

@@ -31,7 +31,7 @@ type Store interface {
 type Cluster interface {
 	WholeShare(filter string) (*store.Share, error)
 	CheckComplete() error
-	HasLegacyNodes() bool
+	AllSupport(store.Feature) bool
 }
 
 // Options configure a Transfer.

@@ -131,7 +131,7 @@ func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint
 		case p.Members == 0:
 		case p.Exchange == nil:
 			unknown, g.dirty = true, true
-		case p.Exchange.Lineup != 0: // version f08bad05 cannot be asked
+		case p.Exchange.Lineup != 0: // version 0.3 cannot be asked
 			lineups, members = append(lineups, p.Exchange.Lineup), append(members, x.members[p.Exchange.Lineup]...)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Version f08bad05 would deliver any additional bytes of a record as part of the payload. The
+// Version 0.3 would deliver any additional bytes of a record as part of the payload. The
 // publisher is therefore kept where that version does not look: in the record's annotation in the
 // log (view.Entry.Annotation), and under its own key in the view.
 //

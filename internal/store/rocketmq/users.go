@@ -1,6 +1,9 @@
 package rocketmq
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlist"
+)
 
 // keepUsers returns nil if the store was opened without a list of users.
 func (s *Store) keepUsers() *userlist.Replicator {
@@ -9,9 +12,9 @@ func (s *Store) keepUsers() *userlist.Replicator {
 	}
 	return userlist.New(userlist.Options{
 		Cluster: s.cluster, Registry: s.registry, IDs: s.ids, Clock: s.opts.Clock, Topic: s.opts.Prefix.Users(), List: s.opts.Users,
-		Problems: s.opts.Problems,
-		Skipped:  &s.stats.NotRegistered,
-		OldNodes: func() bool { return !s.SessionLog().AllFollowMoves() }, // both came after 0.4
+		Problems:   s.opts.Problems,
+		Skipped:    &s.stats.NotRegistered,
+		AllSupport: func(f store.Feature) bool { return s.SessionLog().AllSupport(f) },
 	})
 }
 

@@ -1,6 +1,6 @@
 package sessionlog
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog/migrate"
+import "github.com/rocketmqtt/rocketmqtt/internal/store"
 
 // Every node validates every record for itself, and all of them must reach the same result, also
 // while they run different versions. The checks in this file may therefore use only the record and
@@ -67,7 +67,7 @@ func (x *txn) bringsOtherHistory(r *record, prev *head) bool {
 // If it were accepted as the key's first record, it could replace a history that an offline node
 // still knows.
 func (x *txn) isStateRequest(r *record) bool {
-	return r.kind == kindWill && r.base == none && x.AllSupportRules(stateRequestRules)
+	return r.kind == kindWill && r.base == none && x.AllValidateWith(store.FeatureStateRequests)
 }
 
 // isHistoryLost reports whether r starts its key again, because neither the writer nor any other
@@ -91,7 +91,7 @@ func (x *txn) isStartOfHistoryLost(r *record, prev *head) bool {
 	// Without a base, baseTime is the store time at the writer's origin.
 	origin, _ := x.OriginOf(r.node)
 	writerMissedStart := origin > 0 && r.baseTime > prev.since
-	return writerMissedStart && !x.MayBeKnown(origin-1, r.node) && x.AllSupportRules(partialHistoryRules)
+	return writerMissedStart && !x.MayBeKnown(origin-1, r.node) && x.AllValidateWith(store.FeatureCorrections)
 }
 
 // discardHistory removes the session or group of a key, and resets its head h.
@@ -112,7 +112,7 @@ func (x *txn) endsFork(r *record, h *head) bool {
 	d.Bytes() // the session or group
 	second := record{base: d.Int(), baseTime: d.Int()}
 	hasSecondBase := d.Err == nil
-	return hasSecondBase && h.isBase(&second) && x.AllSupportRules(secondBaseRules)
+	return hasSecondBase && h.isBase(&second) && x.AllValidateWith(store.FeatureSecondBases)
 }
 
 // MayBeKnown implements migrate.Nodes. If in doubt it returns true, because false lets the caller
@@ -133,21 +133,6 @@ func (x *txn) MayBeKnown(offset int64, writer uint64) bool {
 		}
 	}
 	return false
-}
-
-// AllSupportRules implements migrate.Nodes. It ignores a node without any heartbeat, once enough of
-// the log has been read to see one from every live node.
-func (x *txn) AllSupportRules(version int64) bool {
-	for _, p := range x.peers {
-		if p.fenced || p.rules >= version {
-			continue
-		}
-		hasAnnouncedVersion := p.last != none
-		if hasAnnouncedVersion || x.rec.Time < x.firstTime+migrate.MaxSilence {
-			return false
-		}
-	}
-	return true
 }
 
 // OriginOf implements migrate.Nodes. Unlike isAlive, it does not count an unknown node as alive.

@@ -130,7 +130,7 @@ func (qu *queue) ownsPartition(name string) (owns, serving bool) {
 	defer qu.readMu.Unlock()
 	mine := rendezvousWeight(name, qu.writer.nodeID(qu.number))
 	for node, p := range qu.peers {
-		if !p.fenced && p.rules >= snapshotRules && rendezvousWeight(name, node) > mine {
+		if !p.fenced && p.version.Supports(store.FeatureDelayed) && rendezvousWeight(name, node) > mine {
 			return false, qu.serving
 		}
 	}

@@ -218,7 +218,7 @@ func (qu *queue) appendHeartbeatLocked(now time.Time, e *effects) {
 	}
 	s := &qu.snapshots
 	a := announcement{synced: s.status == synced, latest: s.latest.begin, phase: qu.announcedPhaseLocked()}
-	r.body = a.append(binary.AppendVarint(view.AppendPositions(nil, b.sentPositions), rules))
+	r.body = a.append(binary.AppendVarint(view.AppendPositions(nil, b.sentPositions), int64(store.CurrentVersion)))
 	if qu.opts.Status != nil {
 		r.body = view.AppendBytes(r.body, qu.opts.Status())
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // A legacy node of the harness emulates a node of version 0.2 that has read the whole log. All
@@ -31,7 +33,7 @@ func asLegacyRecord(data []byte) []byte {
 		positions := r.body[:len(r.body)-len(d.B)]
 		version := d.Int()
 		if d.Err == nil {
-			r.body = binary.AppendVarint(slices.Clone(positions), min(version, snapshotRules-1))
+			r.body = binary.AppendVarint(slices.Clone(positions), min(version, int64(store.FeatureSnapshots)-1))
 			return r.append(nil)
 		}
 	}
@@ -47,7 +49,7 @@ func asRecordOf05(data []byte) []byte {
 	d := newDecoder(r.body)
 	d.Positions()
 	positions := slices.Clone(r.body[:len(r.body)-len(d.B)])
-	version := min(d.Int(), moveRules)
+	version := min(d.Int(), int64(store.FeatureMoves))
 	r.body = append(binary.AppendVarint(positions, version), d.B...)
 	return r.append(nil)
 }

@@ -33,9 +33,9 @@ func (c *Core) Members() (all []store.NodeRecord, current bool) {
 		if p.fenced && p.fate == store.NodeAlive { // a stored view does not say who fenced a node
 			p.fate = store.NodeLeft
 		}
-		tooOld := p.last != none && p.rules < channelRules // only a heartbeat shows the version
 		all = append(all, store.NodeRecord{
-			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt, TooOld: tooOld,
+			ID: p.process, Fate: p.fate, Seen: p.lastSeen, Fenced: p.fencedAt,
+			Version: p.version, HasVersion: p.hasHeartbeat(),
 			TimedOut: fences.lastTimeout[store.RunOf(p.process)],
 		})
 	}

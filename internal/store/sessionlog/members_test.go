@@ -12,7 +12,8 @@ import (
 
 func expectMember(t *testing.T, n *node, id uint64, fate store.NodeFate) {
 	t.Helper()
-	if all, current := n.c.Members(); !current || len(all) != 1 || all[0].ID != id || all[0].Fate != fate || all[0].TooOld {
+	all, current := n.c.Members()
+	if !current || len(all) != 1 || all[0].ID != id || all[0].Fate != fate || !all[0].Supports(store.FeatureChannel) {
 		t.Fatalf("got %+v (current: %v), want only node %d with fate %d", all, current, id, fate)
 	}
 }
@@ -124,7 +125,7 @@ func TestMemberOfVersion05IsTooOld(t *testing.T) {
 	w := newWorld(t, 1)
 	w.start(vfs.NewMem()).is05 = true
 	w.tick()
-	if all, _ := w.nodes[0].c.Members(); len(all) != 1 || !all[0].TooOld {
+	if all, _ := w.nodes[0].c.Members(); len(all) != 1 || all[0].Supports(store.FeatureChannel) {
 		t.Errorf("got %+v", all)
 	}
 }

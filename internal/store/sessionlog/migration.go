@@ -177,7 +177,7 @@ func (qu *queue) checkMigrationLocked(now time.Time) error {
 func (qu *queue) hearsGuessingNodeLocked(now time.Time) bool {
 	for node, a := range qu.snapshots.others {
 		p := qu.peers[node]
-		isGuessingNode := p != nil && !p.fenced && p.rules == snapshotRules
+		isGuessingNode := p != nil && !p.fenced && p.version == version03
 		if isGuessingNode && now.Sub(a.readAt) < qu.opts.FenceAfter/2 {
 			return true
 		}

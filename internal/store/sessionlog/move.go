@@ -19,17 +19,6 @@ func (c *Core) RequireSnapshot(q int, offset int64) (exists bool) {
 	return qu.serving && qu.snapshots.latest.begin >= offset
 }
 
-// AllFollowMoves reports whether every live node follows a queue to another broker.
-func (c *Core) AllFollowMoves() bool {
-	defer c.queues.lockAll()()
-	for q := range c.queues {
-		if anyPeerBefore(c.queues[q].peers, moveRules) {
-			return false
-		}
-	}
-	return true
-}
-
 // LegacyHeartbeat returns a heartbeat of an imaginary node of version 0.2. A node of version 0.4
 // that keeps reading it refuses to start (upgrade.go).
 func LegacyHeartbeat() []byte {

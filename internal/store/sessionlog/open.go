@@ -89,6 +89,7 @@ func (qu *queue) loadSnapshots() error {
 func (qu *queue) loadPeers() error {
 	prefix := queueKey(keyPeer, uint16(qu.number))
 	now := qu.opts.Now()
+	defer qu.noteVersionsLocked()
 	return kv.Each(qu.view.db, prefix, func(dbKey, value []byte) error {
 		node, _ := splitNumber(dbKey)
 		p := &peer{lastSeen: now}

@@ -15,9 +15,7 @@ type peer struct {
 	origin      int64  // the node has read nothing below this offset (package migrate)
 	process     uint64 // ID of the node's process, or 0 if no heartbeat has been read
 	fenced      bool
-	// rules is the version of the validation rules that the node's heartbeats announce, or 0 if
-	// they announce none.
-	rules int64
+	version     store.Version // as announced by its heartbeats
 
 	// These are set when this process reads the fence. They serve Members and HeldWill, and are not
 	// persisted.
@@ -34,32 +32,6 @@ type peer struct {
 	clock store.ClockReading // its system clock; see noteClocksLocked
 }
 
-// rules is the version of the validation rules that this code implements. Nodes of different
-// versions must reach the same results, so a new rule applies only from the record at which every
-// live node supports it (txn.AllSupportRules). The versions added these rules:
-//
-//	1	corrections of a guessed state, and the loss of a history that was partly read
-//	2	fences of a node whose heartbeats were trimmed
-//	3	fences after a repeated heartbeat
-//	4	corrections that are based on a rejected record; state requests are never accepted
-//	5	second bases
-//	6	snapshots, which do not affect validation
-//	7	ordered groups; the node also never serves a guessed state
-//	8	queues that move to another broker, which does not affect validation
-//	9	quotas of units in all groups, and the store.Channel, which do not affect validation
-const (
-	rules = 9
-
-	partialHistoryRules = 1
-	stateRequestRules   = 4
-	secondBaseRules     = 5
-	snapshotRules       = 6
-	orderRules          = 7
-	moveRules           = 8
-	quotaRules          = 9
-	channelRules        = 9
-)
-
 // maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
 // read back. The time is limited because every takeover from such a node has to wait for the
 // handoff timeout.
@@ -73,6 +45,10 @@ const fencedPeerTTL = 24 * 3600 * 1000
 // this reason, its writer repeats it only after catching up, and so learns of its fence first.
 const MaxRecordAge = fencedPeerTTL / 2 * time.Millisecond
 
+// hasHeartbeat is false for a node that is known only from its other records. Its version is then
+// unknown.
+func (p *peer) hasHeartbeat() bool { return p.last != none }
+
 func (p *peer) encode(b []byte) []byte {
 	var flags byte
 	if p.fenced {
@@ -80,7 +56,7 @@ func (p *peer) encode(b []byte) []byte {
 	}
 	b = binary.AppendVarint(binary.AppendVarint(append(b, flags), p.last), p.assumedBase)
 	b = binary.BigEndian.AppendUint64(binary.AppendVarint(binary.AppendVarint(b, p.time), p.origin), p.process)
-	return binary.AppendVarint(b, p.rules)
+	return binary.AppendVarint(b, int64(p.version))
 }
 
 func (p *peer) decode(b []byte) error {
@@ -92,7 +68,7 @@ func (p *peer) decode(b []byte) error {
 	p.last, p.assumedBase, p.time, p.origin = d.Int(), d.Int(), d.Int(), d.Int()
 	p.process = d.uint64()
 	if len(d.B) > 0 { // earlier versions do not write this field
-		p.rules = d.Int()
+		p.version = store.Version(d.Int())
 	}
 	return d.Err
 }
@@ -157,13 +133,13 @@ func mayPublish(peers map[uint64]*peer, node uint64) bool {
 // applyToPeers applies a heartbeat or a fence, and reports whether it was accepted. If the record
 // changes how units are assigned, every group counts as changed, so that its nodes look again.
 func (x *txn) applyToPeers(r *record) (accepted bool, err error) {
-	supported := allSupportQuotas(x.peers)
+	supported := allSupport(x.peers, store.FeatureQuotas)
 	if r.kind == kindHeartbeat {
 		accepted, err = x.applyHeartbeat(r)
 	} else {
 		accepted, err = x.applyFence(r)
 	}
-	if err != nil || supported == allSupportQuotas(x.peers) {
+	if err != nil || supported == allSupport(x.peers, store.FeatureQuotas) {
 		return accepted, err
 	}
 
@@ -193,7 +169,7 @@ func (x *txn) applyHeartbeat(r *record) (bool, error) {
 	d := newDecoder(r.body)
 	v := d.Positions()
 	decoded := d.Err == nil
-	p.rules = d.Int() // 0 if the body ends before this field
+	p.version = store.Version(d.Int()) // 0 if the body ends before this field
 	if err := x.putPeer(r.node, p); err != nil {
 		return false, err
 	}

@@ -18,7 +18,7 @@ type queue struct {
 	watch  *groupWatch
 	number int
 
-	hasOlderPeers atomic.Bool // see Core.HasOlderNodes
+	oldestVersion atomic.Int64 // a store.Version; see noteVersionsLocked
 
 	// readMu guards the fields below, and must be held to write the queue's keys in the view. It is
 	// locked before writer.mu. Code that needs more than one queue locks all of them with

@@ -234,7 +234,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 		qu.noteHeartbeatLocked(rec, x.now)
 	}
 	if rec.isAboutNode() {
-		qu.hasOlderPeers.Store(anyPeerBefore(qu.peers, orderRules))
+		qu.noteVersionsLocked()
 	}
 	if rec.forked && qu.serving {
 		qu.stats.Forks.Add(1)

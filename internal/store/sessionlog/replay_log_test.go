@@ -137,7 +137,7 @@ func (l *fileLog) fill(sessions int) {
 		subscribe := view.AppendBytes(nil, replaySubscribe(key, "devices/"+key+"/#", i))
 		l.reconnect(i, view.AppendBytes(subscribe, replaySubscribe(key, "fleet/news/+", i)))
 		for q := 0; i%1000 == 0 && q < replayQueues; q++ {
-			body := binary.AppendVarint(view.AppendPositions(nil, replayPositions(i)), rules)
+			body := binary.AppendVarint(view.AppendPositions(nil, replayPositions(i)), int64(store.CurrentVersion))
 			l.write(q, kindHeartbeat, "", &l.lastHeartbeat[q], (&announcement{latest: none}).append(body))
 		}
 	}

@@ -103,7 +103,7 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 			return nil, nil
 		}
 	}
-	s.requestOrder(node, &rep, x.allSupportOrder())
+	s.requestOrder(node, &rep, allSupport(x.peers, store.FeatureOrderedGroups))
 	s.report(node, &rep, x.rec.Offset)
 	s.exchanges = exchanges{node: new(rep.Exchange)}
 	if err := x.addPeer(node); err != nil { // so that the node can be fenced

@@ -12,19 +12,15 @@ import (
 // Each node works out for itself which units of a group it should hold. The result never affects
 // whether a record is accepted, but a unit would be left without a holder if two nodes assigned it
 // to each other. It therefore depends only on the state of the group's queue, and any change to it
-// needs a new version of the rules.
-
-// allSupportQuotas reports whether no live node has announced version 0.5 or an earlier one. It
-// ignores a node without a heartbeat, because units would otherwise move whenever a node starts.
-func allSupportQuotas(peers map[uint64]*peer) bool { return !anyPeerBefore(peers, quotaRules) }
+// needs a new store.Feature.
 
 // unitStep is the distance between the units that a node takes in a row: 0, 5, 10, 15, 4 and so on.
 // With adjacent units, a short burst of messages would go to a single node. The step is odd, so it
 // reaches every unit, and alternates between even and odd offsets.
 const unitStep = 5
 
-// assignedUnits returns the units that a node should keep or take. supported is the result of
-// allSupportQuotas. While it is false, the assignment is the same as in version 0.5.
+// assignedUnits returns the units that a node should keep or take. supported says whether all
+// nodes have store.FeatureQuotas. Without it, the assignment is the same as in version 0.5.
 func (s *share) assignedUnits(me uint64, filter string, supported bool) store.Units {
 	switch {
 	case supported:

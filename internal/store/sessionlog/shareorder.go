@@ -26,10 +26,6 @@ type shareOrder struct {
 	byTopic *store.UnitCursors
 }
 
-// allSupportOrder reports whether no live node has announced an earlier version. Unlike
-// AllSupportRules, it ignores a node without a heartbeat, which would interrupt the order.
-func (x *txn) allSupportOrder() bool { return !anyPeerBefore(x.peers, orderRules) }
-
 // requestOrder records whether a node asks for order. supported says whether all nodes can obey.
 func (s *share) requestOrder(id uint64, r *store.ShareReport, supported bool) {
 	o := &s.order

@@ -108,7 +108,7 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 	if err != nil || s == nil {
 		return nil, err
 	}
-	out := s.part(me, filter, seen, allSupportQuotas(g.queues[q].peers))
+	out := s.part(me, filter, seen, allSupport(g.queues[q].peers, store.FeatureQuotas))
 	out.Peers, out.Unsettled = g.watch.exchanges[filter].peersOf(s, me), !g.writer.areAllReady()
 	if at, orphaned := g.watch.orphaned[filter]; orphaned &&
 		(!g.queues.oldestHeartbeatLocked().After(at) || g.queues.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
@@ -120,7 +120,7 @@ func (g *groups) Share(filter string, seen int64) (*store.Share, error) {
 }
 
 // part returns the units that the given node holds, and those that it should give up or take.
-// supported is the result of allSupportQuotas.
+// supported says whether all nodes have store.FeatureQuotas.
 func (s *share) part(me uint64, filter string, seen int64, supported bool) *store.Share {
 	out := &store.Share{Version: s.version, Generation: s.created, Founded: s.start, Since: s.since}
 	if n := s.node(me); n != nil {

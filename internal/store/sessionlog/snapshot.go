@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -189,7 +190,8 @@ func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) (a announ
 	d := newDecoder(r.body)
 	d.Positions()
 	version, isSynced, theirPhase, latest := d.Int(), d.Uint() == 1, phase(min(d.Uint(), uint64(finalized))), d.Int()
-	a = announcement{supported: version >= snapshotRules && d.Err == nil, latest: none, origin: r.baseTime, readAt: now}
+	hasSnapshots := store.Version(version).Supports(store.FeatureSnapshots)
+	a = announcement{supported: hasSnapshots && d.Err == nil, latest: none, origin: r.baseTime, readAt: now}
 	if a.supported {
 		a.synced, a.phase, a.latest = isSynced, theirPhase, latest
 	}

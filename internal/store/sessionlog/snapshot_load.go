@@ -156,7 +156,9 @@ func (qu *queue) finishLoadingLocked(begun attempt, lineage uint64) {
 	s.status, s.lineage, s.partial = synced, lineage, nil
 	s.attempt = attempt{offset: begun.offset, time: begun.time}
 	qu.next = begun.offset + 1
+	qu.noteVersionsLocked()
 	qu.stats.SnapshotsLoaded.Add(1)
+
 	// the snapshot has skipped the record that fenced this node
 	if p := qu.peers[qu.writer.nodeID(qu.number)]; p != nil && p.fenced {
 		qu.stats.Fenced.Add(1)

@@ -4,18 +4,23 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // This version serves beside version 0.3, but not beside the legacy versions 0.1 and 0.2. Those
 // have no snapshots, and depend on the other nodes to rewrite sessions and to correct their
 // guesses.
 
+// version03 is the only version that has snapshots and may still serve a guessed state.
+const version03 store.Version = 6
+
 // ErrUpgrade means that this node must not join the cluster until the operator has acted. The
 // wrapping error says how. The view is intact.
 var ErrUpgrade = errors.New("cannot upgrade the session log")
 
-var errLegacyNode = fmt.Errorf("%w: a node of version 0.2 (04ad1fd) or earlier is running; "+
-	"either upgrade all nodes to 0.3 (f08bad05) first, one at a time, or stop all old nodes before you start this version", ErrUpgrade)
+var errLegacyNode = fmt.Errorf("%w: a node of version 0.2 or earlier is running; "+
+	"either upgrade all nodes to 0.3 first, one at a time, or stop all old nodes before you start this version", ErrUpgrade)
 
 // phase tells a node without a snapshot whether to migrate the log, and tells nodes of version 0.3
 // whether to guess and to rewrite sessions. It does not affect validation. Heartbeats propagate the
@@ -41,24 +46,10 @@ func (p phase) after(a *announcement) phase {
 // readMu must be held.
 func (qu *queue) announcedPhaseLocked() phase {
 	s := &qu.snapshots
-	if s.phase == upgrading && s.status == synced && s.latest.begin != none && !qu.hasLegacyPeersLocked() {
+	if s.phase == upgrading && s.status == synced && s.latest.begin != none && allSupport(qu.peers, store.FeatureSnapshots) {
 		return finalized
 	}
 	return s.phase
-}
-
-// hasLegacyPeersLocked reports whether the node table has a legacy node that has not been fenced.
-// readMu must be held.
-func (qu *queue) hasLegacyPeersLocked() bool { return anyPeerBefore(qu.peers, snapshotRules) }
-
-// anyPeerBefore reports whether a live node has announced an earlier version of the rules.
-func anyPeerBefore(peers map[uint64]*peer, version int64) bool {
-	for _, p := range peers {
-		if !p.fenced && p.last != none && p.rules < version {
-			return true
-		}
-	}
-	return false
 }
 
 // admission decides, once per process and queue, whether this node may join. A crashed legacy node
@@ -74,8 +65,14 @@ type admission struct {
 // held.
 func (qu *queue) admitLocked() {
 	a := &qu.admission
-	a.granted = a.granted || (a.refusal == nil && ((qu.serving && !qu.hasLegacyPeersLocked()) ||
-		time.Duration(a.heartbeats)*qu.opts.HeartbeatInterval >= qu.opts.FenceAfter))
+	if a.granted || a.refusal != nil {
+		return
+	}
+
+	knowsAllNodes := qu.serving && allSupport(qu.peers, store.FeatureSnapshots)
+	// A legacy node that has been silent for this long is dead, even if nobody has fenced it.
+	hasListened := time.Duration(a.heartbeats)*qu.opts.HeartbeatInterval >= qu.opts.FenceAfter
+	a.granted = knowsAllNodes || hasListened
 }
 
 // checkVersionLocked is called for every heartbeat. supported is false for a legacy node's
@@ -102,25 +99,4 @@ func (c *Core) IsAdmitted(q int) bool {
 	c.queues[q].readMu.Lock()
 	defer c.queues[q].readMu.Unlock()
 	return c.queues[q].admission.granted
-}
-
-// HasLegacyNodes reports whether a node of version 0.2 or earlier is alive.
-func (c *Core) HasLegacyNodes() bool {
-	defer c.queues.lockAll()()
-	for q := range c.queues {
-		if c.queues[q].hasLegacyPeersLocked() {
-			return true
-		}
-	}
-	return false
-}
-
-// HasOlderNodes reports whether a node of version 0.3 or earlier may be alive. It does not block.
-func (c *Core) HasOlderNodes() bool {
-	for q := range c.queues {
-		if c.queues[q].hasOlderPeers.Load() {
-			return true
-		}
-	}
-	return false
 }

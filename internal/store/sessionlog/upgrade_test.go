@@ -161,10 +161,10 @@ func TestLegacyNodeDoesNotStopARunningCluster(t *testing.T) {
 	w.legacy = true
 	old := w.start(vfs.NewMem())
 	w.takeSnapshots(n)
-	if !n.c.HasLegacyNodes() {
+	if n.c.AllSupport(store.FeatureSnapshots) {
 		t.Error("the legacy node is not reported")
 	}
 	old.stop(t)
-	w.runUntil("the legacy node is gone", func() bool { return !n.c.HasLegacyNodes() && n.isFinalized() })
+	w.runUntil("the legacy node is gone", func() bool { return n.c.AllSupport(store.FeatureSnapshots) && n.isFinalized() })
 	w.mustHaveSessions(n)
 }

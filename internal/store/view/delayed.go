@@ -14,7 +14,7 @@ import (
 )
 
 // A delayed message is a session that a single Connect change creates, so it needs no record that
-// version 04ad1fd cannot apply. Its will holds the content, and its principal holds the remaining
+// version 0.2 cannot apply. Its will holds the content, and its principal holds the remaining
 // fields. No connection ever ends, so no version considers the will due or the session expired.
 
 // DelayedChange returns the change that stores d under the given key. It does not copy the payload.
@@ -26,7 +26,7 @@ func DelayedChange(key string, d *store.Delayed) *store.Change {
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(m.PacketID)), m.WillID)
 	return &store.Change{Kind: store.Connect, Client: key, Principal: string(b), Expiry: neverExpires, Will: &store.Will{
 		ID: store.DelayedWillID, Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Forward: m.Forward,
-		// The remaining fields are for 04ad1fd. A standalone node of that version treats the
+		// The remaining fields are for version 0.2. A standalone node of that version treats the
 		// session as lost when it starts, and a cluster node finishes a dead node's claim.
 		Delay: math.MaxUint32, Granted: true, HasExpiry: m.Expires != 0, Expiry: uint32(max(m.Expires-d.Due, 0) / 1000),
 	}}

@@ -30,7 +30,7 @@ type Entry struct {
 	Time   int64 // when it was stored, in Unix milliseconds
 	Born   int64 // when it was sent, by its writer's system clock; 0 if that is unknown
 	Data   []byte
-	// Annotation is optional data about the record, which version f08bad05 neither reads nor
+	// Annotation is optional data about the record, which version 0.3 neither reads nor
 	// writes.
 	Annotation []byte
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -94,7 +95,7 @@ func (r *Retirer) findMaster(name string) (*cluster.Broker, error) {
 
 func (r *Retirer) checkNodes() error {
 	switch {
-	case !r.Sessions.AllFollowMoves():
+	case !r.Sessions.AllSupport(store.FeatureMoves):
 		return &RefusedError{"a node of version 0.4 or earlier is running", "upgrade all nodes first"}
 	case r.Retained == nil && r.Registry.HasRetainedLog():
 		return &RefusedError{"this node cannot move the retained messages", "use a node with enableMetaModule=true"}

@@ -69,7 +69,7 @@ func (r *Replicator) maintain() {
 		r.notes.Extend(round, r.usableBrokers())
 		cancel()
 		var old error
-		if r.List.Count() > 0 && r.OldNodes() {
+		if r.List.Count() > 0 && !r.AllSupportUsers() {
 			old = errors.New("a node of version 0.4 or earlier is running")
 		}
 		r.Problems.Observe(old, "", notAccepted, "problem", notAccepted.Name)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -54,7 +55,8 @@ type Options struct {
 	List     List
 	Problems *health.Tracker
 	Skipped  *atomic.Int64 // counts the messages that are not valid notes
-	OldNodes func() bool   // reports whether a node of version 0.4 or earlier is alive
+
+	AllSupport func(store.Feature) bool // see sessionlog.Core
 }
 
 // Replicator implements users.Cluster.
@@ -123,8 +125,8 @@ func (r *Replicator) inUse() bool { return r.announced.Load() || r.List.Len() > 
 // HasList implements users.Cluster.
 func (r *Replicator) HasList() bool { return r.complete.Load() || (r.searched.Load() && !r.inUse()) }
 
-// HasOldNodes implements users.Cluster.
-func (r *Replicator) HasOldNodes() bool { return r.OldNodes() }
+// AllSupportUsers implements users.Cluster.
+func (r *Replicator) AllSupportUsers() bool { return r.AllSupport(store.FeatureUsers) }
 
 // CatchUp implements users.Cluster.
 func (r *Replicator) CatchUp(ctx context.Context, toAdd bool) (current bool, err error) {

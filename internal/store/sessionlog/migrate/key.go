@@ -1,6 +1,10 @@
 package migrate
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // Key is the position of a client ID or group in the log.
 type Key struct {
@@ -61,10 +65,14 @@ func (s *Step) predatesOrigin(prev *Key) bool {
 // unknown and later than every accepted record, because that base may have been truncated.
 func (s *Step) correctsGuess(prev *Key) bool {
 	origin, alive := s.Nodes.OriginOf(s.Writer)
-	if s.Source == nil || prev.MaxBase == none || s.Base <= prev.MaxBase || !alive || origin >= s.Origin || !s.Nodes.AllSupportRules(1) {
+	hasReadMore := alive && origin < s.Origin
+	followsPreviousBase := prev.MaxBase != none && s.Base > prev.MaxBase
+	if s.Source == nil || !followsPreviousBase || !hasReadMore || !s.Nodes.AllValidateWith(store.FeatureCorrections) {
 		return false
 	}
-	if s.Base >= prev.Last && (!slices.Contains(prev.Candidates, s.Base) || !s.Nodes.AllSupportRules(4)) {
+
+	isKnownBase := slices.Contains(prev.Candidates, s.Base) && s.Nodes.AllValidateWith(store.FeatureStateRequests)
+	if s.Base >= prev.Last && !isKnownBase {
 		return false
 	}
 	return s.Source.Last == s.Base && s.Source.Time == s.BaseTime && s.Source.Since < prev.Since

@@ -1,5 +1,7 @@
 package migrate
 
+import "github.com/rocketmqtt/rocketmqtt/internal/store"
+
 // none stands for a missing offset.
 const none int64 = -1
 
@@ -15,8 +17,8 @@ const (
 type Nodes interface {
 	// MayBeKnown reports whether a live node that the writer knew of may have read an offset.
 	MayBeKnown(offset int64, writer uint64) bool
-	// AllSupportRules reports whether every live node supports a version of the validation rules.
-	AllSupportRules(version int64) bool
+	// AllValidateWith reports whether every live node validates records with the feature.
+	AllValidateWith(store.Feature) bool
 	// OriginOf returns the offset at which a node started to read, if it is known to be alive.
 	OriginOf(node uint64) (origin int64, alive bool)
 }
@@ -53,9 +55,9 @@ func (s *Step) CanValidateFence(last int64) bool {
 	case s.Base == last || !s.nearOrigin():
 		return true
 	case last == none:
-		return s.Time >= s.OriginTime+MaxSilence && s.Nodes.AllSupportRules(2)
+		return s.Time >= s.OriginTime+MaxSilence && s.Nodes.AllValidateWith(store.FeatureTrimmedFences)
 	}
-	return s.Nodes.AllSupportRules(3)
+	return s.Nodes.AllValidateWith(store.FeatureRepeatedFences)
 }
 
 // MayHaveFenced reports whether nodes that had read more may have accepted a fence that the replay
