@@ -41,7 +41,8 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 	need := m.needs[t.Name]
 	scans := m.phase == Comparing
 
-	// The scan does not return to this topic, so a Need keeps the doubt about it.
+	// A value that is changing cannot be compared yet. But a scan visits each topic only once, so if
+	// the remote broker may have lost the value, the topic is marked to be looked at again later.
 	if here.isChanging() {
 		if scans && m.mayLack(t, r, here) {
 			m.Mark(t.Name, Unsure)
@@ -69,8 +70,10 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 	return m.compareWithSnapshot(t, r, here, canProbe)
 }
 
-// compareWithSnapshot is the step of Compare for a topic that a scan has found. It never clears a
-// missing value, because the snapshot may be truncated. Only a probe can show a deletion.
+// compareWithSnapshot compares a local retained message with those that the remote broker sent
+// after SUBSCRIBE. A message that is missing there is not deleted here, because the remote broker
+// may have cut that list short. The bridge first subscribes to the single topic (a probe), and
+// concludes that the message was deleted only if that brings nothing either.
 func (m *Mirror) compareWithSnapshot(t Topic, r record, here Local, canProbe bool) Action {
 	missing := m.isMissing(t, r, here)
 	isComplete := m.seen < minTruncated && m.overflows == 0
