@@ -119,19 +119,8 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o.Settings = n.settings.list
 	o.Notices = func() []string { return n.latestConfig().Notices }
 	if n.rocketmq != nil {
-		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.rocketmq.SessionLog().Members
-		o.IsLogCurrent = n.rocketmq.SessionLog().IsCurrent
-		o.Console, o.ConsoleLocal = n.announcedConsole()
-		o.ReadDelays = n.rocketmq.ReadDelays
-		o.PeerID = n.rocketmq.SessionLog().Self
-		o.Channel = n.rocketmq.Channel()
 		n.shareSettings()
-		o.SharedSettings = n.settings.shared.get
-		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
-		o.ShareBans, o.Retire = n.rocketmq.Bans().Share, n.retireBroker
-		if !n.cfg.Meta.Enabled {
-			o.HasUnreadRetained = n.rocketmq.HasRetainedLog
-		}
+		o.Cluster = n.clusterOptions()
 	}
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	// Waiting requests are connections, so they use the half of the heap that has no other share.
@@ -156,6 +145,21 @@ func (n *Node) activateConsole(ctx context.Context) {
 		}
 	}
 	n.openSocket(ctx)
+}
+
+// clusterOptions returns the parts of a node on RocketMQ that the console and the API use.
+func (n *Node) clusterOptions() *admin.ClusterOptions {
+	log := n.rocketmq.SessionLog()
+	o := &admin.ClusterOptions{
+		Brokers: n.brokers, Queues: n.queues, ReadDelays: n.rocketmq.ReadDelays, Retire: n.retireBroker,
+		Peers: log.Members, PeerID: log.Self, IsLogCurrent: log.IsCurrent, CaughtUpAt: log.CaughtUpWith,
+		Channel: n.rocketmq.Channel(), SharedSettings: n.settings.shared.get, ShareBans: n.rocketmq.Bans().Share,
+	}
+	o.Console, o.ConsoleLocal = n.announcedConsole()
+	if !n.cfg.Meta.Enabled {
+		o.HasUnreadRetained = n.rocketmq.HasRetainedLog
+	}
+	return o
 }
 
 // openSocket opens the API socket, and logs if it cannot be in its usual place.

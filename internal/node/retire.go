@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 )
 
-// retireBroker implements admin.Options.Retire.
+// retireBroker implements admin.ClusterOptions.Retire.
 func (n *Node) retireBroker(ctx context.Context, r *admin.Retire) (admin.Retirement, error) {
 	status, err := n.rocketmq.Retire(ctx, retire.Request{Broker: r.Broker, To: r.To, IgnoreScheduled: r.IgnoreScheduled})
 	if err != nil {

@@ -67,20 +67,14 @@ type Options struct {
 	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
 	Transfer Transfer
 
-	// ShareBans sends this node's changes to the ban list to the other nodes. It is nil on a
-	// standalone node.
-	ShareBans func(context.Context) error
+	// Cluster is nil on a standalone node.
+	Cluster *ClusterOptions
 
-	// Retire advances the retirement of a RocketMQ broker. It is nil on a standalone node.
-	Retire func(context.Context, *Retire) (Retirement, error)
 	// RequestBytes limits the memory of the requests that wait for a reply.
 	RequestBytes int64
 	// BodyBytes limits the memory of other API requests in flight, and WatchBytes limits the
 	// messages that all watches copy. With 0, each has its largest size.
 	BodyBytes, WatchBytes int64
-	// CaughtUpAt returns the time up to which this node knows all changes of a client's session. It
-	// is nil on a standalone node.
-	CaughtUpAt func(client string) time.Time
 
 	// Backup writes an archive of the data directory. It is nil on RocketMQ.
 	Backup func(io.Writer) error
@@ -98,32 +92,8 @@ type Options struct {
 	Problems *health.Tracker
 	// Durability describes which failures an acknowledged message survives.
 	Durability func() (powerLoss bool, text string)
-	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
-	// log.
-	Brokers func() []Broker
 	// Locate is session.Options.Locate. If it is nil, a position is shown as just an offset.
 	Locate func(store.Position) []mqtt.UserProperty
-	// Queues lists the RocketMQ queues that this node reads. It is nil on a standalone node.
-	Queues func() []Queue
-	// ReadDelays lists those in which it is behind. It is nil on a standalone node.
-	ReadDelays func() []store.ReadDelay
-	// Peers is sessionlog.Core.Members. It is nil on a standalone node.
-	Peers func() (others []store.NodeRecord, current bool)
-	// IsLogCurrent is sessionlog.Core.IsCurrent. It may be nil.
-	IsLogCurrent func() bool
-	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
-	// node.
-	PeerID func() uint64
-	// Channel reaches the other nodes. It is nil on a standalone node.
-	Channel store.Channel
-	// Console and ConsoleLocal are announced to the other nodes; see NodeReport.
-	Console      string
-	ConsoleLocal bool
-	// SharedSettings returns the settings that must agree. It is nil on a standalone node.
-	SharedSettings func() SharedSettings
-	// HasUnreadRetained reports whether any node of the cluster has ever had the meta module. It is
-	// nil unless this is a node of a cluster that runs without it.
-	HasUnreadRetained func() bool
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.

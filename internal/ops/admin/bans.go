@@ -169,10 +169,10 @@ func (a *Admin) liftBan(ctx context.Context, kind, value string) error {
 }
 
 func (a *Admin) shareBans(ctx context.Context) error {
-	if a.opts.ShareBans == nil {
+	if a.opts.Cluster == nil {
 		return nil
 	}
-	if err := a.opts.ShareBans(ctx); err != nil {
+	if err := a.opts.Cluster.ShareBans(ctx); err != nil {
 		return &Error{
 			Kind: Unavailable, Title: "the change has only been applied on this node so far", Detail: err.Error(),
 			Hint: "the change is saved, and will reach the other nodes when RocketMQ is available again",

@@ -23,7 +23,7 @@ type Cluster struct {
 func (a *Admin) Cluster() *Cluster { return &a.cluster }
 
 // IsStandalone reports whether the node runs on the embedded log, so that there can be no others.
-func (c *Cluster) IsStandalone() bool { return c.local.opts.Peers == nil }
+func (c *Cluster) IsStandalone() bool { return c.local.opts.Cluster == nil }
 
 func (c *Cluster) start(a *Admin) {
 	c.local = a
@@ -36,7 +36,7 @@ func (c *Cluster) start(a *Admin) {
 		op.addTo(served, a)
 	}
 	c.exchange = peers.New(peers.Options{
-		Channel: a.opts.Channel, Log: a.opts.Log, Name: a.opts.Node, Self: a.opts.PeerID, Operations: served,
+		Channel: a.opts.Cluster.Channel, Log: a.opts.Log, Name: a.opts.Node, Self: a.opts.Cluster.PeerID, Operations: served,
 		Status: func() any { return c.status() }, Heard: c.hear,
 	})
 	c.comparer.start(c)

@@ -32,15 +32,8 @@ type SharedSettings struct {
 var opSharedSettings = remote[struct{}, agreement.Settings]{
 	name: "sharedSettings", right: operator.View,
 	run: func(a *Admin, _ context.Context, _ struct{}) (agreement.Settings, error) {
-		return a.sharedSettings().Settings, nil
+		return a.opts.Cluster.SharedSettings().Settings, nil
 	},
-}
-
-func (a *Admin) sharedSettings() SharedSettings {
-	if a.opts.SharedSettings == nil {
-		return SharedSettings{}
-	}
-	return a.opts.SharedSettings()
 }
 
 // comparer follows the settings of all nodes. They announce only a digest, so it fetches the values
@@ -58,7 +51,7 @@ type comparer struct {
 	retryAt time.Time                     // after a failed request
 }
 
-// SettingsChanged announces a new result of Options.SharedSettings. It does not block.
+// SettingsChanged announces a new result of ClusterOptions.SharedSettings. It does not block.
 func (c *Cluster) SettingsChanged() {
 	if !c.IsStandalone() {
 		c.exchange.Announce()
@@ -84,7 +77,7 @@ func (p *comparer) hurry() { syncutil.Wake(p.wake) }
 
 func (p *comparer) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		own, members := p.cluster.local.sharedSettings(), p.cluster.members()
+		own, members := p.cluster.local.opts.Cluster.SharedSettings(), p.cluster.members()
 		p.learn(ctx, own.Settings, members)
 		p.compare(members, rolloutStep+own.DrainTime)
 
@@ -146,7 +139,7 @@ func (p *comparer) fetchUnknown(ctx context.Context, members []member, byDigest 
 			continue
 		}
 		// The answer may be newer than the announcement.
-		byDigest[a.value.Digest] = a.value.Require(p.cluster.local.sharedSettings().Required)
+		byDigest[a.value.Digest] = a.value.Require(p.cluster.local.opts.Cluster.SharedSettings().Required)
 	}
 }
 

@@ -27,7 +27,7 @@ func startComparing(t *testing.T, channel store.Channel, id uint64, value string
 func startSharing(t *testing.T, channel store.Channel, id uint64, shared admin.SharedSettings) *admintest.Node {
 	return admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 		admintest.JoinCluster(o, channel, id)
-		o.SharedSettings = func() admin.SharedSettings { return shared }
+		o.Cluster.SharedSettings = func() admin.SharedSettings { return shared }
 	}})
 }
 

@@ -26,7 +26,7 @@ func (c *Cluster) Clients(ctx context.Context, q *ClientQuery) (*ClientPage, err
 
 	var missing []MissingNode
 	mayMissRotations := q.OldPassword && c.local.opts.Users.Refresh(ctx) != nil
-	isStale := c.local.opts.IsLogCurrent != nil && !c.local.opts.IsLogCurrent()
+	isStale := c.local.opts.Cluster != nil && !c.local.opts.Cluster.IsLogCurrent()
 	mustSearch := isStale || l.nodesMatch() || l.nodesRank()
 	if mustSearch {
 		missing = l.searchNodes(ctx, q.After)

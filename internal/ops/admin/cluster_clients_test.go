@@ -11,10 +11,10 @@ import (
 // After a fence in one queue of the session log, a node has different IDs in different queues.
 func TestClientListKnowsNodeByAllItsIDs(t *testing.T) {
 	const first, second = 1<<store.RunBits | 7, 2<<store.RunBits | 7
-	a := &Admin{opts: Options{
-		History: NewHistory(), Channel: new(peerstest.Network), PeerID: func() uint64 { return 1 },
+	a := &Admin{opts: Options{History: NewHistory(), Cluster: &ClusterOptions{
+		Channel: new(peerstest.Network), PeerID: func() uint64 { return 1 },
 		Peers: func() ([]store.NodeRecord, bool) { return []store.NodeRecord{{ID: second}}, true },
-	}}
+	}}}
 	a.cluster.local = a
 
 	var entries []ClientEntry

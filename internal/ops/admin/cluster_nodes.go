@@ -25,7 +25,7 @@ type membership struct {
 	stopWatching func() // nil on a standalone broker
 
 	// refreshMu keeps the observations in order. It precedes rosterMu, and is separate because
-	// Options.Peers can wait for the readers of the session log.
+	// ClusterOptions.Peers can wait for the readers of the session log.
 	refreshMu sync.Mutex
 	rosterMu  sync.Mutex
 	roster    roster
@@ -89,7 +89,7 @@ func (c *Cluster) hear(a peers.Announcement) {
 func (c *Cluster) refreshRoster() (others []rosterEntry, current bool) {
 	c.refreshMu.Lock()
 	now := time.Now()
-	records, current := c.local.opts.Peers()
+	records, current := c.local.opts.Cluster.Peers()
 	isDeaf := c.channelErr() != nil
 	c.rosterMu.Lock()
 	if isDeaf || now.Sub(c.roster.observedAt) > peers.Interval { // or it was paused
@@ -134,7 +134,7 @@ func (c *Cluster) channelErr() error {
 	if c.IsStandalone() {
 		return nil
 	}
-	return c.local.opts.Channel.Err()
+	return c.local.opts.Cluster.Channel.Err()
 }
 
 // members returns the nodes that may have clients or can answer, beginning with this one.
@@ -157,7 +157,7 @@ func (c *Cluster) members() []member {
 func (c *Cluster) self() member {
 	m := member{NodeRef: NodeRef{Name: c.local.opts.Node}, self: true}
 	if !c.IsStandalone() {
-		m.id = c.local.opts.PeerID()
+		m.id = c.local.opts.Cluster.PeerID()
 		m.ID = PeerName(m.id)
 	}
 	return m

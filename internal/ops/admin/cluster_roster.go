@@ -120,7 +120,7 @@ func (r *roster) hear(id uint64, s *status, last bool, now time.Time) {
 	}
 }
 
-// observe takes the result of Options.Peers, and returns what has changed.
+// observe takes the result of ClusterOptions.Peers, and returns what has changed.
 func (r *roster) observe(records []store.NodeRecord, current bool, now time.Time) (changes []nodeChange) {
 	if !current {
 		r.deafAt = now

@@ -81,8 +81,10 @@ func (a *Admin) sampleForStatus() sample {
 
 func (c *Cluster) report(o *Overview) NodeReport {
 	r := NodeReport{Version: o.Version, Started: &o.Started, Load: new(o.load), Drain: c.drainer.get()}
-	r.Console, r.ConsoleLocal = c.local.opts.Console, c.local.opts.ConsoleLocal
-	r.SettingsDigest = c.local.sharedSettings().Digest
+	if cluster := c.local.opts.Cluster; cluster != nil {
+		r.Console, r.ConsoleLocal = cluster.Console, cluster.ConsoleLocal
+		r.SettingsDigest = cluster.SharedSettings().Digest
+	}
 	if !c.stopping.Load() { // a node that stops refuses clients, which is not a problem
 		r.Health, r.Problems = o.Health, summarizeProblems(o.Problems)
 		r.ProblemsOmitted = len(o.Problems) - len(r.Problems)

@@ -132,7 +132,7 @@ func (a *Admin) localStorage() Storage {
 	st := Storage{Kind: "embedded"}
 	st.PowerLoss, st.Durability = a.opts.Durability()
 	if !a.cluster.IsStandalone() {
-		st.Kind, st.Brokers = "rocketmq", a.opts.Brokers()
+		st.Kind, st.Brokers = "rocketmq", a.opts.Cluster.Brokers()
 	}
 	if now.s == nil {
 		return st
@@ -172,7 +172,7 @@ func (a *Admin) localQueues(topic string, limit int) []Queue {
 	if a.cluster.IsStandalone() {
 		return out
 	}
-	for _, q := range a.opts.Queues() {
+	for _, q := range a.opts.Cluster.Queues() {
 		if topic == "" || q.Topic == topic {
 			out = append(out, q)
 		}

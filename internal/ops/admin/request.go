@@ -100,7 +100,7 @@ func (a *Admin) sendAndAwaitReply(ctx context.Context, r *Request) (*Reply, erro
 	var stopWatching func()
 	c.mayHaveSent, stopWatching = a.opts.Sessions.WatchSends(c.command.Origin, r.Client)
 	defer stopWatching()
-	if r.Client != "" && a.opts.CaughtUpAt != nil {
+	if r.Client != "" && a.opts.Cluster != nil {
 		c.offline = a.loadOffline(r.Client)
 	}
 	c.command.Expires = a.opts.Sessions.Now().Add(r.Timeout).UnixMilli()

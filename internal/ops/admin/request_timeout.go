@@ -69,7 +69,7 @@ func (a *Admin) hasStayedOffline(ctx context.Context, was *store.Session) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	for until := time.Now().Add(maxSkew); a.opts.CaughtUpAt(was.Client).Before(until); {
+	for until := time.Now().Add(maxSkew); a.opts.Cluster.CaughtUpAt(was.Client).Before(until); {
 		if !syncutil.Sleep(ctx, step) {
 			return false
 		}

@@ -65,16 +65,21 @@ const noRetainedView = "this node reads no retained messages, because it has ena
 // RetainedNotes explains the empty results of a node without the meta module. It returns nil on
 // other nodes.
 func (a *Admin) RetainedNotes() []string {
-	if a.opts.HasUnreadRetained == nil {
+	if !a.lacksRetainedView() {
 		return nil
 	}
 	return []string{noRetainedView}
 }
 
+// lacksRetainedView reports whether this is a node of a cluster that runs without the meta module.
+func (a *Admin) lacksRetainedView() bool {
+	return a.opts.Cluster != nil && a.opts.Cluster.HasUnreadRetained != nil
+}
+
 // checkRetainedView returns an error if other nodes may serve retained messages that this node
 // cannot see. An empty result would then be wrong.
 func (a *Admin) checkRetainedView() error {
-	if a.opts.HasUnreadRetained == nil || !a.opts.HasUnreadRetained() {
+	if !a.lacksRetainedView() || !a.opts.Cluster.HasUnreadRetained() {
 		return nil
 	}
 

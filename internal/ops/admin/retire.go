@@ -31,10 +31,10 @@ type Waiter struct {
 
 // Retire takes the next steps to retire a RocketMQ broker, and reports what remains.
 func (a *Admin) Retire(ctx context.Context, r *Retire) (status Retirement, err error) {
-	if a.opts.Retire == nil {
+	if a.opts.Cluster == nil {
 		err = &Error{Kind: Invalid, Title: "this node does not run on RocketMQ", Hint: "it has no broker to retire"}
 	} else {
-		status, err = a.opts.Retire(ctx, r)
+		status, err = a.opts.Cluster.Retire(ctx, r)
 	}
 
 	outcome := cmp.Or(status.State, "failed")

@@ -166,10 +166,10 @@ func (ws *waits) recheck(m *session.Manager, t *trackedWait, now time.Time) *tra
 
 // overdueReads returns the RocketMQ queues that this node reads too late, the worst first.
 func (a *Admin) overdueReads(now time.Time) []store.ReadDelay {
-	if a.opts.ReadDelays == nil {
+	if a.opts.Cluster == nil {
 		return nil
 	}
-	all := slices.DeleteFunc(a.opts.ReadDelays(), func(d store.ReadDelay) bool { return now.Sub(d.Since) < maxWait })
+	all := slices.DeleteFunc(a.opts.Cluster.ReadDelays(), func(d store.ReadDelay) bool { return now.Sub(d.Since) < maxWait })
 	slices.SortFunc(all, func(a, b store.ReadDelay) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Queue, b.Queue)) })
 	return all
 }

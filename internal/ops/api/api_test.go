@@ -27,6 +27,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/peers/peerstest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
@@ -66,6 +67,8 @@ func users(t *testing.T) *operator.Accounts {
 	return operator.NewAccounts(u)
 }
 
+func clustered(o *admin.Options) { admintest.JoinCluster(o, new(peerstest.Network), 1) }
+
 func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Options)) *service {
 	t.Helper()
 	s := &service{t: t}
@@ -74,9 +77,6 @@ func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Opti
 		o.Log = log
 		o.Bridges = func() []admin.Bridge {
 			return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}}
-		}
-		o.Retire = func(context.Context, *admin.Retire) (admin.Retirement, error) {
-			return admin.Retirement{State: "waiting", Waiting: []admin.Waiter{{Kind: "session", Name: "dev-4"}}}, nil
 		}
 		o.DiscardSetAside = func(context.Context, string, string) (int, bool) { return 1, true }
 		for _, f := range change {
@@ -172,7 +172,7 @@ func TestDocument(t *testing.T) {
 // The response of every route conforms to the OpenAPI document.
 func TestResponsesMatchTheDocument(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serve(t, nil)
+		s := serve(t, nil, clustered)
 		c := s.node.Connect("dev-1")
 		c.TrySubscribe(1, "a/#", "$share/g/b")
 		c.PublishRetained("a/b", "on", 1)

@@ -32,7 +32,7 @@ func auditCases() map[string]auditCase {
 		"POST /nodes/drain":       {`{"node":"a"}`, "drain node", "a", "a standalone broker"},
 		"POST /publish":           {`{"topic":"a"}`, "publish", "a", "done"},
 		"POST /request":           {`{"topic":"a/{id}","timeout":0.01}`, "request", "a/{id}", "no reply"},
-		"POST /retire":            {`{"broker":"a","to":"b"}`, "retire broker", `"a" to "b": waiting`, "done"},
+		"POST /retire":            {`{"broker":"a","to":"b"}`, "retire broker", `"a" to "b": failed`, "this node does not run on RocketMQ"},
 		"POST /rewind":            {`{"kind":"session","name":"c","to":"1h"}`, "rewind", `session "c" to "1h"`, "nothing to rewind"},
 		"POST /sessions/delete":   {`{"sessions":[{"id":"a"},{"id":"b"}]}`, "delete sessions", `0 of 2, from "a" to "b"`, "done"},
 		"POST /users":             {`[{"username":"a"},{"username":"b"}]`, "set user", `2 users: "a", "b"`, "done"},
@@ -52,6 +52,18 @@ func auditCases() map[string]auditCase {
 		"DELETE /retained":         {"filter=a&expect=2", "clear retained messages", "a (2)", "unexpected number"},
 		"DELETE /users":            {"username=v", "delete user", "v", "user not found"},
 	}
+}
+
+func TestRetirementIsAuditedWithItsState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, users(t), clustered)
+		s.request(http.MethodPost, "/retire", "alice", `{"broker":"a","to":"b"}`)
+
+		e := admintest.Events(t, s.node.Admin(), admin.EventQuery{Limit: 1}).Events[0]
+		if e.What != "retire broker" || e.About != `"a" to "b": waiting` || e.Reason != "done" || e.User != "alice" {
+			t.Errorf("recorded %+v", e)
+		}
+	})
 }
 
 // Every route that changes something, or that only operators may read, leaves exactly one record.

@@ -17,8 +17,9 @@ func TestSlowActionsOutlastTheWriteTimeout(t *testing.T) {
 			return nil
 		}
 		s := serve(t, nil, func(o *admin.Options) {
-			o.ShareBans = slow
-			o.Retire = func(ctx context.Context, _ *admin.Retire) (admin.Retirement, error) {
+			clustered(o)
+			o.Cluster.ShareBans = slow
+			o.Cluster.Retire = func(ctx context.Context, _ *admin.Retire) (admin.Retirement, error) {
 				return admin.Retirement{}, slow(ctx)
 			}
 		})

@@ -239,7 +239,19 @@ func Events(t testing.TB, a *admin.Admin, q admin.EventQuery) admin.EventPage {
 // JoinCluster makes a node the member of a cluster with the given ID. others are the nodes that its
 // session log lists.
 func JoinCluster(o *admin.Options, channel store.Channel, id uint64, others ...store.NodeRecord) {
-	o.Channel, o.PeerID = channel, func() uint64 { return id }
-	o.Peers = func() ([]store.NodeRecord, bool) { return others, true }
-	o.Brokers, o.Queues = func() []admin.Broker { return nil }, func() []admin.Queue { return nil }
+	o.Cluster = &admin.ClusterOptions{
+		Channel:        channel,
+		PeerID:         func() uint64 { return id },
+		Peers:          func() ([]store.NodeRecord, bool) { return others, true },
+		IsLogCurrent:   func() bool { return true },
+		CaughtUpAt:     func(string) time.Time { return time.Now() },
+		Brokers:        func() []admin.Broker { return nil },
+		Queues:         func() []admin.Queue { return nil },
+		ReadDelays:     func() []store.ReadDelay { return nil },
+		SharedSettings: func() admin.SharedSettings { return admin.SharedSettings{} },
+		ShareBans:      func(context.Context) error { return nil },
+		Retire: func(context.Context, *admin.Retire) (admin.Retirement, error) {
+			return admin.Retirement{State: "waiting", Waiting: []admin.Waiter{{Kind: "session", Name: "dev-4"}}}, nil
+		},
+	}
 }
