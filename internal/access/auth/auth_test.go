@@ -122,3 +122,23 @@ func TestAnonymous(t *testing.T) {
 		t.Errorf("unknown address: got %v", result)
 	}
 }
+
+func TestTrustedUserName(t *testing.T) {
+	optional, required := &Anonymous{TrustUsername: true}, &Anonymous{TrustUsername: true, RequireUsername: true}
+	for _, tt := range []struct {
+		a           *Anonymous
+		login, user string
+		want        Result
+	}{
+		{optional, "ann:anything", "ann", Allowed},
+		{optional, "", "", Allowed},
+		{optional, "ann\n", "", NotKnown},
+		{required, "ann", "ann", Allowed},
+		{required, "", "", NoUsername},
+		{required, ":", "", NoUsername},
+	} {
+		if who, got := tt.a.Authenticate(request("c", tt.login)); got != tt.want || who.Principal != tt.user {
+			t.Errorf("%+v, %q: %v, %+v", tt.a, tt.login, got, who)
+		}
+	}
+}

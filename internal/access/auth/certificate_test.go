@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/pem"
 	"math/big"
 	"net/url"
 	"strings"
@@ -46,10 +47,28 @@ func TestCertificate(t *testing.T) {
 		}
 		shown := verifiedBy(a, full)
 		shown.TLS.VerifiedChains = nil
-		for _, r := range []*Request{shown, {TLS: &tls.ConnectionState{}}, {HasUsername: true, Username: want}} {
+		withoutPeer := verifiedBy(a, full)
+		withoutPeer.TLS.PeerCertificates = nil
+		for _, r := range []*Request{shown, withoutPeer, {TLS: &tls.ConnectionState{}}, {HasUsername: true, Username: want}} {
 			if _, result := login.Authenticate(r); result != NotKnown {
 				t.Errorf("%s: without a verified certificate: %v", name, result)
 			}
+		}
+		// A load balancer passes on only the common name, which must not pass for another field.
+		if _, result := login.Authenticate(&Request{ProxyCommonName: want}); (result == Allowed) != (name == CommonName) {
+			t.Errorf("%s: behind a load balancer: %v", name, result)
+		}
+	}
+}
+
+// One kind of name never stands in for another, except to identify the certificate in the log.
+func TestCertificateWithOnlyAURI(t *testing.T) {
+	ca := certtest.Root(t, "plant")
+	r := verifiedBy(ca, ca.Issue("", certtest.NoHosts, func(c *certtest.Cert) { c.URIs = []*url.URL{{Scheme: "spiffe", Host: "pump"}} }))
+	for _, name := range []string{CommonName, Subject, DNSName, EmailName} {
+		who, result := (&Certificate{Name: name}).Authenticate(r)
+		if result != NamelessCertificate || !strings.Contains(who.Err.Error(), "spiffe://pump") {
+			t.Errorf("%s: %v, %+v", name, result, who)
 		}
 	}
 }
@@ -151,5 +170,51 @@ func TestVersion1CRL(t *testing.T) {
 	testutil.Must(t, err)
 	if !revoked.contains([]*x509.Certificate{ca.Issue("", certtest.Serial(6)).Certificate}) {
 		t.Error("the certificate is not revoked")
+	}
+
+	// This CRL has no nextUpdate, so it neither expires nor hides the expiry of another one.
+	expired := crlPEM(ca.CRL(time.Now().Add(-time.Minute)))
+	both, err := ParseRevoked([]byte(expired+crlPEM(der)), []*x509.Certificate{ca.Certificate})
+	testutil.Must(t, err)
+	if revoked.Expired(time.Now()) || !both.Expired(time.Now()) {
+		t.Error("Expired returned the wrong result")
+	}
+}
+
+func crlPEM(der []byte) string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der}))
+}
+
+func TestCRLFiles(t *testing.T) {
+	ca := certtest.Root(t, "plant")
+	cas := []*x509.Certificate{ca.Certificate}
+	current, expired := ca.CRLPEM(), crlPEM(ca.CRL(time.Now().Add(-time.Minute)))
+	for file, wantExpired := range map[string]bool{
+		current + expired:                 true,
+		expired + current:                 true,
+		certtest.PEM(ca) + current:        false,
+		"0 revoked\n" + current:           false, // DER begins with the same byte
+		"Überprüft am 1. Mai\n" + current: false,
+	} {
+		if r, err := ParseRevoked([]byte(file), cas); err != nil || r.Expired(time.Now()) != wantExpired {
+			t.Errorf("%v, want expired=%t for:\n%s", err, wantExpired, file)
+		}
+	}
+	for _, file := range []string{"", "0"} {
+		if _, err := ParseRevoked([]byte(file), cas); err == nil {
+			t.Errorf("accepted %q", file)
+		}
+	}
+}
+
+// A CA without a key usage extension may sign anything [RFC 5280, 6.3.3].
+func TestKeyUsageOfCRLIssuer(t *testing.T) {
+	ca := certtest.Root(t, "plant")
+	for usage, refused := range map[x509.KeyUsage]bool{0: false, x509.KeyUsageCertSign: true} {
+		limited := certtest.Root(t, "plant", func(c *certtest.Cert) { c.Key, c.KeyUsage = ca.Key, usage })
+		_, err := ParseRevoked([]byte(ca.CRLPEM()), []*x509.Certificate{limited.Certificate})
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "cRLSign")) {
+			t.Errorf("key usage %d: %v", usage, err)
+		}
 	}
 }

@@ -71,6 +71,8 @@ func TestKeyIssuer(t *testing.T) {
 		{v2 + "{tenantid}/v2.0", v2 + "t1/v2.0", "t2", false},
 		{v2 + "t1/v2.0", "https://sts.windows.net/t1/", "t1", true},
 		{v2 + "consumers/v2.0", v2 + "t1/v2.0", "t1", false},
+		{v2 + "consumers/v2.0", "https://sts.windows.net/t1/", "t1", false},
+		{v2 + "t1/v2.0", "https://sts.windows.net//", "", false},
 	} {
 		if err := checkKeyIssuer(&key{issuer: tt.key}, jwt.MapClaims{"iss": tt.issuer, "tid": tt.tenant}); (err == nil) != tt.ok {
 			t.Errorf("%+v: %v", tt, err)
@@ -87,6 +89,57 @@ func TestCertificateBoundToken(t *testing.T) {
 	if checkConfirmation(verifiedBy(ca, own), claims) != nil || checkConfirmation(verifiedBy(ca, other), claims) == nil {
 		t.Error("the token is not bound to its certificate")
 	}
+
+	claims["cnf"].(map[string]any)["jkt"] = "x"
+	for _, cnf := range []any{claims["cnf"], map[string]any{"jkt": "x"}, "x"} {
+		if err := checkConfirmation(verifiedBy(ca, own), jwt.MapClaims{"cnf": cnf}); err == nil || !strings.Contains(err.Error(), "supported") {
+			t.Errorf("a proof that cannot be checked, %v: %v", cnf, err)
+		}
+	}
+}
+
+// A client must not be able to satisfy a claim by leaving out its user name or client ID.
+func TestClaimPlaceholders(t *testing.T) {
+	secret := []byte("0123456789abcdef0123456789abcdef")
+	for _, tt := range []struct {
+		required, claim, id, login string
+		want                       Result
+	}{
+		{"${username}/${clientid}", "ann/c1", "c1", "ann", Allowed},
+		{"${username}/${clientid}", "ann/c1", "c1", "bob", BadToken},
+		{"${username}", "ann", "", "ann", Allowed},
+		{"${clientid}", "c1", "c1", "", Allowed},
+		{"${username}", "", "c1", "", BadToken},
+		{"${clientid}", "", "", "ann", BadToken},
+		{"fleet${username}", "fleet", "c1", "", BadToken},
+	} {
+		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: "sub", Claims: []Claim{{"device", tt.required}}}
+		r := request(tt.id, tt.login)
+		r.Password = []byte(sign(t, jwt.SigningMethodHS256, secret, jwt.MapClaims{"sub": "x", "exp": in(time.Hour), "device": tt.claim}, nil))
+		if who, got := login.Authenticate(r); got != tt.want {
+			t.Errorf("%+v: %v, %v", tt, got, who.Err)
+		}
+	}
+}
+
+func TestLooksLikeToken(t *testing.T) {
+	for s, want := range map[string]bool{
+		"eyJhbGciOiJIUzI1NiJ9.e30.c2ln": true, "Bearer eyJhbGciOiJIUzI1NiJ9.e30.": true, "pump.plant.example": false, "HarveyJones": false,
+	} {
+		if LooksLikeToken(s) != want {
+			t.Errorf("%s: want %t", s, want)
+		}
+	}
+}
+
+// A common name must not widen a rule, nor make a deny rule miss its topics.
+func TestCommonNameInRulesIsOneLiteralLevel(t *testing.T) {
+	fields := decode(t, `{"acl":{"all":["plant/${cert_common_name}"]}}`)
+	for _, name := range []string{"", "#", "+", "a/b", "%c", "$SYS"} {
+		if rules, err := ParseRules(fields, &Request{ProxyCommonName: name}, "w"); err == nil {
+			t.Errorf("%q: %+v", name, rules)
+		}
+	}
 }
 
 func TestBinding(t *testing.T) {
@@ -96,6 +149,7 @@ func TestBinding(t *testing.T) {
 		user, id, want string
 	}{
 		{BindOff, "pump-7", "pump-8", "pump-8"},
+		{"", "pump-7", "pump-8", "pump-8"},
 		{BindEqual, "pump-7", "pump-7", "pump-7"},
 		{BindEqual, "pump-7", "pump-8", ""},
 		{BindEqual, "pump-7", "", "pump-7"},

@@ -34,6 +34,9 @@ func TestGoAuthPasswordFile(t *testing.T) {
 		if _, result := f.Authenticate(request("c", "pump:s3cret")); result != Allowed {
 			t.Errorf("%s: the right password: %v", name, result)
 		}
+		if allowed, _ := tryPassword(f, "s3cret\x00\xff"); allowed != (name != "bcrypt") {
+			t.Errorf("%s: with bytes after a zero byte, allowed=%t", name, allowed)
+		}
 	}
 }
 

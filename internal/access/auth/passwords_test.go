@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -88,6 +89,7 @@ func TestInvalidPasswordFile(t *testing.T) {
 		{" #a:" + good, "or begin with #"},
 		{"first:" + good, "on an earlier line"},
 		{"a:PBKDF2$sha512$100000$c2FsdA==$aGFzaA==", "a key length of 4 bytes"},
+		{"a:PBKDF2$sha512$100000$c2FsdA==$" + strings.Repeat("A", 88), "a key length of 66 bytes"},
 		{"a:" + strings.Replace(goAuthVectors["sha512"], "sha512", "sha1", 1), "unsupported hash format"},
 		{"a:" + strings.Replace(goAuthVectors["sha512"], "$100$", "$0$", 1), "malformed"},
 		{"a:" + strings.Replace(goAuthVectors["sha512"], "$100$", "$1000001$", 1), "the maximum is 1000000"},
@@ -132,7 +134,10 @@ func TestPasswordFileReload(t *testing.T) {
 		}
 		stillValid[name] = who.StillValid
 	}
-	f.Reload(mustParse(t, "new:"+one+"\nchanges:"+other+"\nstays:"+one+"\n"))
+	next, _ := f.Salvage([]byte("new:" + one + "\nchanges:" + other + "\nstays:" + one + "\n"))
+	if changed := f.Reload(next); !slices.Equal(slices.Sorted(slices.Values(changed)), []string{"changes", "goes", "new"}) {
+		t.Errorf("the changed users are %q", changed)
+	}
 	f.Reload(mustParse(t, "stays:"+one+"\nnew:"+one+"\nchanges:"+other+"\n"))
 	for name, want := range map[string]bool{"stays": true, "changes": false, "goes": false} {
 		if got := stillValid[name](); got != want {
@@ -211,6 +216,31 @@ func TestSetPassword(t *testing.T) {
 		}
 		if p.Users() != len(want) || !strings.HasPrefix(string(file), "# first\n\n#u1:not a user\n") {
 			t.Fatalf("seed %d: %d users, want %d:\n%s", seed, p.Users(), len(want), file)
+		}
+	}
+}
+
+func TestSetPasswordChangesNothingElse(t *testing.T) {
+	for _, tt := range []struct{ file, name, hash, want string }{
+		{"", "ann", "new", "ann:new\n"},
+		{"bob:x\n", "ann", "new", "bob:x\nann:new\n"},
+		{"bob:x", "ann", "new", "bob:x\nann:new\n"},
+		{"ann\n", "ann", "", "ann\n"},
+		{"#ann:old\n", "#ann", "", "#ann:old\n"},
+		{"ann:one\nbob:x\nann:two\n", "ann", "new", "ann:new\nbob:x\n"},
+		{"ann:old" + TieToClientID("pump") + "\nbob:x\n", "ann", "", "bob:x\n"},
+	} {
+		if got, _ := SetPassword([]byte(tt.file), tt.name, tt.hash); string(got) != tt.want {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}
+
+// Each of these names would be read back from a file as another user, or as none.
+func TestNamesThatAFileCannotHold(t *testing.T) {
+	for _, name := range []string{"ann:x", " ann", "ann ", "#ann", "ann\nbob", ""} {
+		if CheckUserName(name) == nil {
+			t.Errorf("accepted %q", name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -20,5 +21,14 @@ func TestSalvagePasswords(t *testing.T) {
 		if (result == Allowed) != want {
 			t.Errorf("%s: %v", user, result)
 		}
+	}
+}
+
+// The wrong file must not flood the log. The lines that are not reported still take effect.
+func TestSalvageReportsOnlyTheFirstErrors(t *testing.T) {
+	hash := vectors()["sha"]
+	p, invalid := SalvagePasswords([]byte(strings.Repeat("bob:open\n", 50) + "ann:" + hash + "\nann\ntwice:" + hash + "\ntwice:" + hash))
+	if f := NewPasswordFile(p); len(invalid) != maxLineErrors || p.Users() != 1 || !f.Has("ann") {
+		t.Errorf("%d users, %d errors", p.Users(), len(invalid))
 	}
 }

@@ -89,6 +89,9 @@ func TestScram(t *testing.T) {
 			if result != tt.want || who.Principal != "" != (result == Allowed) || (result != Allowed && who.ClaimedUser != tt.name) {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}
+			if tt.name == "user" && tt.password == "pencil" && result != Allowed && who.Err == nil {
+				t.Errorf("%+v: the log would blame the password", tt)
+			}
 			if result.Reason() != BadCredentials.Reason() && result != Allowed {
 				t.Errorf("the client was given the reason %s", result.Reason())
 			}
@@ -117,6 +120,39 @@ func TestScram(t *testing.T) {
 		if _, err := HashScram("x", n); err == nil {
 			t.Errorf("an iteration count of %d was accepted", n)
 		}
+	}
+}
+
+// Unknown users would stand out if they shared a salt, or if real users had another cost.
+func TestScramDecoysLookReal(t *testing.T) {
+	f := NewPasswordFile(mustParse(t, "user:"+strings.Replace(pencil, "$4096:", "$5000:", 1)))
+	seen := map[string]bool{}
+	for _, name := range []string{"user", "nobody", "somebody"} {
+		answer, _, _ := f.Begin(ScramSHA256, &Request{}).Step([]byte("n,,n=" + name + ",r=x"))
+		_, challenge, _ := strings.Cut(string(answer), ",")
+		if seen[challenge] || !strings.HasSuffix(challenge, "==,i=5000") {
+			t.Errorf("%s got the challenge %q", name, challenge)
+		}
+		seen[challenge] = true
+	}
+}
+
+// A client that skips SASLprep can use a password that SASLprep prohibits.
+func TestScramPasswordWithControlCharacter(t *testing.T) {
+	hash, err := HashScram("a\x07b", minScramIterations)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for password, want := range map[string]bool{"a\x07b": true, "a\x08b": false} {
+		if allowed, _ := tryPassword(fileWith(t, hash), password); allowed != want {
+			t.Errorf("%q: allowed=%t", password, allowed)
+		}
+	}
+}
+
+func TestScramNeedsAPasswordMethod(t *testing.T) {
+	if NewChain(Method{LoginAnonymous, &Anonymous{}}).Begin(ScramSHA256, &Request{}) != nil {
+		t.Error("an exchange has begun")
 	}
 }
 

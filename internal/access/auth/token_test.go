@@ -240,6 +240,7 @@ func TestParseKeySet(t *testing.T) {
 		want Result
 	}{
 		{jwt.SigningMethodRS256, s.rsa, "r", Allowed},
+		{jwt.SigningMethodRS256, s.rsa, nil, Allowed},
 		{jwt.SigningMethodRS256, s.rsa, "e", BadToken},
 		{jwt.SigningMethodPS256, s.rsa, "r", BadToken}, // the key is for RS256
 		{jwt.SigningMethodES256, s.ec, "e", Allowed},
@@ -285,6 +286,12 @@ func TestParseRules(t *testing.T) {
 		`{"is_superuser":"1"}`:     SuperuserRules("w"),
 		`{"is_superuser":"false"}`: nil,
 		`{"is_superuser":[true]}`:  nil,
+		`{"is_superuser":0}`:       nil,
+		`{"is_superuser":"-1"}`:    nil,
+		`{"acl":{"pub":null}}`:     {rest},
+
+		`{"is_superuser":"99999999999999999999"}`:                               nil,
+		`{"acl":[{"permission":"deny","action":"all","topic":"x","qos":null}]}`: {{Actions: all, Filter: "x", Source: "w"}},
 		`{"acl":[{"permission":"deny","action":"pub","topic":"${cert_common_name}/#","qos":"2,1,0","retain":null}]}`: {
 			{Actions: acl.Publish, Filter: "pump/#", Source: "w"},
 		},

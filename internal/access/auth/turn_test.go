@@ -18,6 +18,13 @@ func TestWaitForATurn(t *testing.T) {
 			f.hashing.Enter(time.Time{})
 			return f, f.hashing.Leave
 		},
+		"shared limit": func(t *testing.T) (Authenticator, func()) {
+			f, users := NewPasswordFile(mustParse(t, "ann:"+vectors()["pbkdf2"])), NewUsers(userMap{}, "")
+			users.hashing = throttle.NewSemaphore(1, 10)
+			f.ShareLimit(users)
+			users.hashing.Enter(time.Time{})
+			return f, users.hashing.Leave
+		},
 		"function": func(*testing.T) (Authenticator, func()) {
 			l := loginFunction{make(calls, 1), func(ctx context.Context, _ *Request) error { return ctx.Err() }}
 			l.calls <- struct{}{}

@@ -67,7 +67,10 @@ func TestUsersInChain(t *testing.T) {
 func TestImportedUserKeepsScram(t *testing.T) {
 	text, err := HashScram("secret", minScramIterations)
 	testutil.Must(t, err)
-	for want, list := range map[Result]userMap{Allowed: {"pump": {text}}, WrongProof: {}, UsersUnavailable: nil} {
+	rotated := []string{"a format of a newer node", vectors()["sha"], text}
+	for want, list := range map[Result]userMap{
+		Allowed: {"pump": rotated}, NoScram: {"pump": rotated[:2]}, WrongProof: {}, UsersUnavailable: nil,
+	} {
 		chain := NewChain(Method{LoginFile, NewPasswordFile(&Passwords{})}, Method{LoginUsers, NewUsers(list, "")})
 		client, err := scram.SHA256.NewClient("pump", "secret", "")
 		testutil.Must(t, err)
