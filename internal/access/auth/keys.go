@@ -225,19 +225,18 @@ func (f *KeyFile) Reload(next *Keys) { f.Replace(next) }
 
 // Replace is like Reload, but also reports whether a key was removed.
 func (f *KeyFile) Replace(next *Keys) (removed bool) {
+	// An identity refers to the first key that has matched its token. That key has to stay in the
+	// set, even if it is listed twice, or a later removal would not reach the identity.
 	old := f.current.Load()
-	kept := map[*key]bool{}
 	for i, k := range next.all {
-		for _, before := range old.all {
-			if k.same(before) {
-				next.all[i] = before
-				kept[before] = true
-			}
+		if first := slices.IndexFunc(old.all, k.same); first >= 0 {
+			next.all[i] = old.all[first]
 		}
 	}
 	f.current.Store(next)
+
 	for _, k := range old.all {
-		if !kept[k] {
+		if !slices.ContainsFunc(next.all, k.same) {
 			k.removed.Store(true)
 			removed = true
 		}

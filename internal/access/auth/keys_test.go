@@ -131,3 +131,19 @@ func TestReplacedSecretOrAlgorithm(t *testing.T) {
 		}
 	}
 }
+
+// A file has a key twice if it holds both an old and a renewed certificate, for example.
+func TestRemovedKeyThatWasListedTwice(t *testing.T) {
+	own := edJWK(1, "")
+	file := NewKeyFile(keySet(t, own, own))
+	before, _ := logInWithKey(t, file)
+	if file.Replace(keySet(t, own, own)) || !before.StillValid() {
+		t.Fatal("an unchanged set has lost a key")
+	}
+	after, _ := logInWithKey(t, file)
+
+	file.Reload(keySet(t, edJWK(2, "")))
+	if before.StillValid() || after.StillValid() {
+		t.Errorf("StillValid is %t for a login before the first reload, and %t after it", before.StillValid(), after.StillValid())
+	}
+}
