@@ -29,10 +29,12 @@ func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
 	case cert != nil:
 		name = c.nameIn(cert)
 	case r.ProxyCommonName != "" && c.Name == CommonName:
+		// A load balancer passes on only the common name, which must not pass for another field.
 		name = r.ProxyCommonName
 	default:
 		return Identity{Err: errors.New("no client certificate")}, NotKnown
 	}
+
 	if err := CheckPrincipal(name); err != nil {
 		if cert := r.Certificate(); cert != nil {
 			err = fmt.Errorf("the certificate of %.150q: %w", SubjectOf(cert), err)

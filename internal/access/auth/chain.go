@@ -83,13 +83,17 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 	if result == NotKnown {
 		who.Err = explainSDKSuffix(r.Username, who.Err)
 	}
+
+	// Every password method hashes once, so that timing does not reveal which of them has the user.
 	// Decoys run only after a refusal, so the clients of one method never pay for another's hashes.
 	for _, l := range methods {
-		m, ok := l.Authenticator.(passwordMethod)
-		if ok && result.Reason() == wrongCredentials && r.HasUsername && l.Name != by && m.decoy(r) {
-			who, result = Identity{}, Busy
+		m, hasHashes := l.Authenticator.(passwordMethod)
+		mustHideUser := result.Reason() == wrongCredentials && r.HasUsername
+		if hasHashes && mustHideUser && l.Name != by && m.decoy(r) {
+			who, result = Identity{}, Busy // as a user who exists would have been
 		}
 	}
+
 	c.stats.count(by, result)
 	return who, result
 }
@@ -105,10 +109,12 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 		} else {
 			who, result = l.Authenticate(r)
 		}
+
+		isRefusal := result != NotKnown && result != Allowed && result != Busy
 		switch {
 		case result == UsersUnavailable:
 			unavailable = true
-		case result != NotKnown && result != Allowed && result != Busy && unavailable:
+		case isRefusal && unavailable: // the list might have admitted the client
 			return Identity{}, UsersUnavailable, LoginUsers
 		case result == WrongPassword:
 			return who.explainPrecedence(r.Username, l, methods[i+1:]), result, l.Name
@@ -120,6 +126,7 @@ func decide(methods []Method, r *Request) (who Identity, result Result, by strin
 			errs = append(errs, l.Name+": "+who.Err.Error())
 		}
 	}
+
 	switch {
 	case unavailable:
 		return Identity{}, UsersUnavailable, LoginUsers

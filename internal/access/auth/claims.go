@@ -70,8 +70,11 @@ func checkKeyIssuer(k *key, claims jwt.MapClaims) error {
 	issuer, _ := claims["iss"].(string)
 	tenant, _ := claims["tid"].(string)
 	allowed := strings.ReplaceAll(k.issuer, "{tenantid}", tenant)
-	if allowed == "" || allowed == issuer ||
-		(tenant != "" && strings.Contains(allowed, "/"+tenant+"/") && strings.HasSuffix(issuer, "/"+tenant+"/")) {
+
+	// Without a tenant, the "//" of any URL would count as one.
+	inPath := "/" + tenant + "/"
+	isSameTenant := tenant != "" && strings.Contains(allowed, inPath) && strings.HasSuffix(issuer, inPath)
+	if allowed == "" || allowed == issuer || isSameTenant {
 		return nil
 	}
 	return fmt.Errorf("the key %q only signs for the issuer %s", k.id, k.issuer)
@@ -83,11 +86,14 @@ func checkConfirmation(r *Request, claims jwt.MapClaims) error {
 	if claims["cnf"] == nil {
 		return nil
 	}
+
+	// Any further member demands a proof that would go unchecked.
 	cnf, _ := claims["cnf"].(map[string]any)
 	want, ok := cnf["x5t#S256"].(string)
 	if !ok || len(cnf) != 1 {
 		return errors.New("claim cnf: only x5t#S256 is supported")
 	}
+
 	if cert := r.Certificate(); cert != nil {
 		if sum := sha256.Sum256(cert.Raw); base64.RawURLEncoding.EncodeToString(sum[:]) == want {
 			return nil

@@ -32,6 +32,7 @@ func (c calls) enter(ctx context.Context, r *Request) error {
 		return nil
 	default:
 	}
+
 	var timeout <-chan time.Time
 	if !r.WaitUntil.IsZero() {
 		timeout = time.After(time.Until(r.WaitUntil))
@@ -64,7 +65,7 @@ func (c calls) run(ctx context.Context, r *Request, name string, f func(context.
 	ctx, cancel := context.WithTimeout(ctx, functionTimeout)
 	defer cancel()
 	result := callback.Go(func() error {
-		defer func() { <-c }()
+		defer func() { <-c }() // not at the timeout, because f may still be running
 		return f(ctx)
 	})
 	var err error
@@ -73,12 +74,15 @@ func (c calls) run(ctx context.Context, r *Request, name string, f func(context.
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
+
+	// An error after the end of ctx is probably caused by that, and must not count as a denial.
+	wasInterrupted := ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
 	switch {
 	case err == nil:
 		return nil, nil
 	case errors.Is(err, ErrFunctionUnavailable):
 		return nil, &HintError{err, "the program's function " + name + " could not decide; check the services that it depends on"}
-	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
+	case wasInterrupted:
 		return nil, &HintError{err, fmt.Sprintf("the program's function %s has to decide within %v", name, functionTimeout)}
 	}
 	return &HintError{err, "the program's function " + name + " has returned this error"}, nil
@@ -97,8 +101,10 @@ func LoginBy(f func(context.Context, *Request) error) Authenticator {
 
 // Authenticate implements Authenticator.
 func (l loginFunction) Authenticate(r *Request) (Identity, Result) {
+	// f runs on another goroutine, and can outlast the packet that holds the password.
 	own := *r
 	own.Password, own.Gone = bytes.Clone(r.Password), nil
+
 	denial, undecided := l.run(context.Background(), r, "Authenticate", func(ctx context.Context) error { return l.f(ctx, &own) })
 	switch {
 	case undecided != nil:

@@ -86,7 +86,8 @@ func HashPassword(password string, iterations int) (string, error) {
 // is still required in full.
 func (h *hash) readings(sent []byte) [][]byte {
 	text, _, hasZero := bytes.Cut(sent, []byte{0})
-	if hasZero && (h.kind == shaHash || h.kind == pbkdf2Hash || h.kind == argonHash || h.kind == goAuthHash) {
+	isFromMosquitto := h.kind == shaHash || h.kind == pbkdf2Hash || h.kind == argonHash || h.kind == goAuthHash
+	if hasZero && isFromMosquitto { // without a zero byte, the same password would be hashed twice
 		return [][]byte{text, sent}
 	}
 	return [][]byte{sent}
@@ -205,10 +206,14 @@ func withSum(h *hash, b64 *base64.Encoding, parts []string, length int) (*hash, 
 	if err != nil || len(salt) < minSalt || len(salt) > maxSalt {
 		return nil, errMalformed
 	}
+
+	// Only as many bytes are compared as the sum has, so a short one would match wrong passwords.
 	sum, err := b64.Strict().DecodeString(parts[1])
-	if err != nil || (length != 0 && len(sum) != length) || len(sum) < minSum || len(sum) > maxSum {
+	hasRequiredSize := length == 0 || len(sum) == length
+	if err != nil || !hasRequiredSize || len(sum) < minSum || len(sum) > maxSum {
 		return nil, errMalformed
 	}
+
 	h.salt, h.sum = salt, sum
 	return h, nil
 }

@@ -23,7 +23,8 @@ func ReuseHash(file []byte, name, password, fresh string) string {
 		withoutRole := text[:max(strings.LastIndexByte(text, ':'), 0)] // SCRAM has colons too
 		for _, old := range []string{text, withoutRole} {
 			h, err := parseHash(old)
-			if err == nil && h.kind == want.kind && h.iterations == want.iterations && h.isWholeHashOf([]byte(password)) {
+			isSameCost := err == nil && h.kind == want.kind && h.iterations == want.iterations
+			if isSameCost && h.isWholeHashOf([]byte(password)) {
 				return old
 			}
 		}

@@ -111,7 +111,11 @@ func parseSHA256(text string) (*hash, error) {
 	saltText, sumText, _ := strings.Cut(text[len(sha256Prefix):], "$")
 	salt, badSalt := base64.RawStdEncoding.DecodeString(saltText)
 	sum, badSum := base64.RawStdEncoding.DecodeString(sumText)
-	if badSalt != nil || badSum != nil || (len(sum) != sha256.Size && (len(sum) != generatedSum || len(salt) > 0)) {
+
+	// Only as many bytes are compared as the sum has, so an empty one would match every password.
+	isWhole := len(sum) == sha256.Size
+	isGenerated := len(sum) == generatedSum && len(salt) == 0
+	if badSalt != nil || badSum != nil || (!isWhole && !isGenerated) {
 		return nil, errMalformed
 	}
 	return &hash{kind: sha256Hash, salt: salt, sum: sum}, nil
@@ -119,7 +123,7 @@ func parseSHA256(text string) (*hash, error) {
 
 func parseBcrypt(text string) (*hash, error) {
 	switch cost, err := bcrypt.Cost([]byte(text)); {
-	case err != nil || !bcryptShape.MatchString(text):
+	case err != nil || !bcryptShape.MatchString(text): // package bcrypt ignores trailing text
 		return nil, errMalformed
 	case cost > maxBcryptCost:
 		return nil, fmt.Errorf("the hash has a bcrypt cost of %d, but the maximum is %d", cost, maxBcryptCost)

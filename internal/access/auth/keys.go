@@ -144,10 +144,15 @@ func parseJWK(raw json.RawMessage) *key {
 		jwkset.JWKMarshal
 		Issuer string `json:"issuer"`
 	}
-	if json.Unmarshal(raw, &m) != nil || (m.USE != "" && m.USE != jwkset.UseSig) ||
-		(m.KEYOPS != nil && !slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify)) {
+	if json.Unmarshal(raw, &m) != nil { // the field that cannot be read may be a restriction
 		return nil
 	}
+	isForSignatures := m.USE == "" || m.USE == jwkset.UseSig
+	mayVerify := m.KEYOPS == nil || slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify)
+	if !isForSignatures || !mayVerify {
+		return nil
+	}
+
 	m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // these fields only duplicate the key
 	parsed, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{SkipAll: true})
 	if err != nil {
@@ -157,6 +162,7 @@ func parseJWK(raw json.RawMessage) *key {
 	if err != nil {
 		return nil
 	}
+
 	if alg := string(m.ALG); alg != "" && alg != "Ed25519" { // RFC 9864's name for EdDSA
 		if !slices.Contains(k.methods, alg) {
 			return nil
@@ -188,14 +194,17 @@ func (k *key) isWeak() bool {
 	return ok && public.N.BitLen() < minRSABits
 }
 
+// same reports whether two keys accept the same tokens. A key with other restrictions counts as a
+// different one, because a reload would otherwise keep the old restrictions.
 func (k *key) same(other *key) bool {
 	if secret, ok := k.value.([]byte); ok {
 		b, ok := other.value.([]byte)
 		return ok && bytes.Equal(secret, b)
 	}
+
 	public, ok := k.value.(interface{ Equal(crypto.PublicKey) bool })
-	return ok && k.id == other.id && k.issuer == other.issuer && slices.Equal(k.methods, other.methods) &&
-		public.Equal(other.value)
+	hasSameRestrictions := k.id == other.id && k.issuer == other.issuer && slices.Equal(k.methods, other.methods)
+	return ok && hasSameRestrictions && public.Equal(other.value)
 }
 
 // KeySource provides the keys that verify tokens. It must be safe for concurrent use.

@@ -188,19 +188,22 @@ func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 	var out bytes.Buffer
 	for line := range bytes.Lines(b) {
 		before, after, ok := strings.Cut(string(line), ":")
-		if !ok || strings.HasPrefix(before, "#") || strings.TrimSpace(before) != name {
+		isOwnLine := ok && !strings.HasPrefix(before, "#") && strings.TrimSpace(before) == name
+		if !isOwnLine {
 			out.Write(line)
 			continue
 		}
+
 		// a new password keeps the client ID
 		if i := strings.Index(after, clientIDOption); i >= 0 && hash != "" {
 			hash += strings.TrimRight(after[i:], " \t\r\n")
 		}
-		if !found && hash != "" {
+		if !found && hash != "" { // a second line is dropped, because it would lock the user out
 			fmt.Fprintf(&out, "%s:%s\n", name, hash)
 		}
 		found = true
 	}
+
 	if !found && hash != "" {
 		if n := out.Len(); n > 0 && out.Bytes()[n-1] != '\n' {
 			out.WriteByte('\n')

@@ -22,9 +22,13 @@ type Revoked struct {
 // one of the given CAs.
 func ParseRevoked(b []byte, cas []*x509.Certificate) (*Revoked, error) {
 	r := &Revoked{serials: map[string]map[string]bool{}}
-	if len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 { // an ASN.1 sequence
+
+	// The tag of an ASN.1 sequence is also the digit 0, but no text continues with a long length.
+	isDER := len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80
+	if isDER {
 		return r, r.add(b, cas)
 	}
+
 	found := false
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "X509 CRL" {
@@ -60,6 +64,8 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 	if hasExtension(list.Extensions, oidDeltaCRL) {
 		return fmt.Errorf("the CRL of %s is a delta CRL: a complete one is required", list.Issuer)
 	}
+
+	// Several CAs can have the same name, for example while a key is being replaced.
 	var issuer *x509.Certificate
 	err = fmt.Errorf("the CRL of %s: no such CA in sslCaCertFile: add its certificate", list.Issuer)
 	for _, ca := range cas {
@@ -67,7 +73,9 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 		if _, bad := asn1.Unmarshal(ca.RawSubject, &subject); bad != nil || subject.String() != list.Issuer.String() {
 			continue
 		}
-		if ca.KeyUsage != 0 && ca.KeyUsage&x509.KeyUsageCRLSign == 0 {
+		// A CA without the key usage extension is not restricted [RFC 5280, 6.3.3].
+		maySignCRLs := ca.KeyUsage == 0 || ca.KeyUsage&x509.KeyUsageCRLSign != 0
+		if !maySignCRLs {
 			err = fmt.Errorf("the CRL of %s: the CA's key usage does not include cRLSign", list.Issuer)
 		} else {
 			err = ca.CheckCRLSignature(crl)
@@ -80,6 +88,7 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 	if issuer == nil {
 		return err
 	}
+
 	serials := r.serials[string(issuer.RawSubject)]
 	if serials == nil {
 		serials = map[string]bool{}
@@ -91,7 +100,10 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 		}
 		serials[string(e.SerialNumber.Bytes())] = true
 	}
-	if !list.NextUpdate.IsZero() && (r.nextUpdate.IsZero() || list.NextUpdate.Before(r.nextUpdate)) {
+
+	expires := !list.NextUpdate.IsZero()
+	isEarliest := r.nextUpdate.IsZero() || list.NextUpdate.Before(r.nextUpdate)
+	if expires && isEarliest {
 		r.nextUpdate = list.NextUpdate
 	}
 	return nil

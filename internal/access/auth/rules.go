@@ -200,7 +200,9 @@ func (p *ruleParser) expand(text string) (filter string, err error) {
 		case "${username}":
 			return "%u"
 		case "${cert_common_name}":
-			if p.commonName == "" || strings.ContainsAny(p.commonName, "/+#%$") {
+			// A name such as "#" or "%c" would give the client the topics of other clients.
+			isLiteralLevel := p.commonName != "" && !strings.ContainsAny(p.commonName, "/+#%$")
+			if !isLiteralLevel {
 				err = errors.New("the client has no certificate whose common name can be a topic level")
 			}
 			return p.commonName

@@ -52,16 +52,18 @@ func scramKeys(password, salt []byte, iterations int) (scram.StoredCredentials, 
 
 // parseScram parses a hash that HashScram wrote.
 func parseScram(s string) (*hash, error) {
-	cost, keys, ok := strings.Cut(strings.TrimPrefix(s, ScramSHA256+"$"), "$")
-	count, salt, ok1 := strings.Cut(cost, ":")
-	stored, server, ok2 := strings.Cut(keys, ":")
+	cost, keys, hasKeys := strings.Cut(strings.TrimPrefix(s, ScramSHA256+"$"), "$")
+	count, salt, hasSalt := strings.Cut(cost, ":")
+	stored, server, hasServerKey := strings.Cut(keys, ":")
+	isComplete := hasKeys && hasSalt && hasServerKey
 	n, err := strconv.Atoi(count)
-	if !ok || !ok1 || !ok2 || err != nil || n < minScramIterations {
+	if !isComplete || err != nil || n < minScramIterations {
 		return nil, errMalformed
 	}
 	if n > maxIterations {
 		return nil, tooManyIterations(n)
 	}
+
 	h, err := withSum(&hash{kind: scramHash, iterations: n}, base64.StdEncoding, []string{salt, stored}, sha256.Size)
 	if err != nil {
 		return nil, err
@@ -95,6 +97,7 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 }
 
 func (f *PasswordFile) scramUser(name string) (*hash, Identity, Result) {
+	// A reload may have removed the user since the call of Has.
 	if u := f.current.Load().users[name]; u != nil && u.hash().kind == scramHash {
 		return u.hash(), u.identity(), Allowed
 	}
@@ -181,11 +184,17 @@ type scramExchange struct {
 func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
 	reply, err := e.conversation.Step(string(data))
 	who.ClaimedUser = e.name
+
+	// No proof should match a decoy. If one did, e.result would still refuse the client.
+	isProven := err == nil && e.conversation.Valid() && e.result == Allowed
 	switch {
 	case err == nil && !e.conversation.Done():
 		return []byte(reply), who, Continues
-	case err == nil && e.conversation.Valid() && e.result == Allowed:
-		if (e.hasConnectName && e.connectName != e.name) || (e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name) {
+	case isProven:
+		// The client must not believe that it acts as a user whose password it has not proven.
+		authzID := e.conversation.AuthzID()
+		namesAnotherUser := (e.hasConnectName && e.connectName != e.name) || (authzID != "" && authzID != e.name)
+		if namesAnotherUser {
 			who.Err = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
 			return nil, who, WrongProof
 		}

@@ -150,6 +150,21 @@ func TestScramPasswordWithControlCharacter(t *testing.T) {
 	}
 }
 
+// vanishingUsers is a password file that is emptied right after a user has been found.
+type vanishingUsers struct{ *PasswordFile }
+
+func (v vanishingUsers) Has(name string) bool {
+	defer v.Reload(&Passwords{})
+	return v.PasswordFile.Has(name)
+}
+
+func TestUserRemovedDuringScram(t *testing.T) {
+	chain := NewChain(Method{LoginFile, vanishingUsers{fileWith(t, pencil)}})
+	if _, who, result := scramLogin(t, chain, &Request{}, "pump", "pencil", ""); result.Reason() != wrongCredentials {
+		t.Errorf("%v, %+v", result, who)
+	}
+}
+
 func TestScramNeedsAPasswordMethod(t *testing.T) {
 	if NewChain(Method{LoginAnonymous, &Anonymous{}}).Begin(ScramSHA256, &Request{}) != nil {
 		t.Error("an exchange has begun")

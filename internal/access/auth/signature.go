@@ -27,13 +27,14 @@ const SignatureHint = "the user name must match the username setting, and the pa
 // Authenticate implements Authenticator. Rejecting a wrong user name takes as long as rejecting a
 // wrong password, and timing does not reveal how much of either was correct.
 func (s *Signature) Authenticate(r *Request) (Identity, Result) {
-	name := equal(s.Username, r.Username)
-	if s.SkipOtherUsers && (!name || !r.HasUsername) {
+	isOwnUser := equal(s.Username, r.Username) && r.HasUsername
+	if s.SkipOtherUsers && !isOwnUser {
 		return Identity{Err: errors.New("different user name")}, NotKnown
 	}
-	password := equal(Password(s.SecretKey, r.ClientID), string(r.Password))
+
+	isSigned := equal(Password(s.SecretKey, r.ClientID), string(r.Password)) && r.HasPassword
 	// Anyone can sign with an empty key, so a Signature without a key must refuse every client.
-	if !name || !password || !r.HasUsername || !r.HasPassword || s.SecretKey == "" {
+	if !isOwnUser || !isSigned || s.SecretKey == "" {
 		return Identity{}, BadCredentials
 	}
 	return Identity{Principal: s.Username, OwnsClientID: true}, Allowed

@@ -77,6 +77,7 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 	signed := token.Raw[:strings.LastIndexByte(token.Raw, '.')]
 	id, _ := token.Header["kid"].(string)
 	method := token.Method.Alg()
+
 	var unavailable error
 	for _, s := range t.Sources {
 		keys, err := s.Keys(id)
@@ -85,12 +86,15 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 			continue
 		}
 		for _, k := range keys.all {
-			if slices.Contains(k.methods, method) && (id == "" || k.id == "" || id == k.id) && token.Method.Verify(signed,
-				token.Signature, k.value) == nil {
+			// The token chooses its method, so a public key could otherwise pass for an HMAC secret.
+			allowsMethod := slices.Contains(k.methods, method)
+			fitsID := id == "" || k.id == "" || id == k.id
+			if allowsMethod && fitsID && token.Method.Verify(signed, token.Signature, k.value) == nil {
 				return k, nil
 			}
 		}
 	}
+
 	if unavailable != nil {
 		return nil, unavailable
 	}
@@ -124,9 +128,11 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 }
 
 // expand returns Value with the client's values substituted. ok is false if a placeholder would be
-// empty.
+// empty, because a client could then match "fleet${username}" with a token for "fleet".
 func (c Claim) expand(r *Request) (value string, ok bool) {
-	if (strings.Contains(c.Value, "${username}") && r.Username == "") || (strings.Contains(c.Value, "${clientid}") && r.ClientID == "") {
+	lacksUsername := strings.Contains(c.Value, "${username}") && r.Username == ""
+	lacksClientID := strings.Contains(c.Value, "${clientid}") && r.ClientID == ""
+	if lacksUsername || lacksClientID {
 		return "", false
 	}
 	return strings.NewReplacer("${clientid}", r.ClientID, "${username}", r.Username).Replace(c.Value), true

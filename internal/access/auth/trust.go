@@ -94,6 +94,8 @@ func (t trusting) Authenticate(r *Request) (Identity, Result) {
 	return who, result
 }
 
+// bind makes an identity end with its client certificate, unless its own credentials end first. It
+// ignores a client without a certificate, which a listener may allow.
 func (t *Trust) bind(who *Identity, state *tls.ConnectionState) {
 	if state == nil || len(state.VerifiedChains) == 0 {
 		return

@@ -31,10 +31,11 @@ func (v *verifier) limited(r *Request, check func() bool) Result {
 		return Busy
 	}
 	defer v.hashing.Leave()
+
 	switch {
 	case r.IsGone():
 		return Busy
-	case check() && r.HasPassword:
+	case check() && r.HasPassword: // a missing password must not match the hash of an empty one
 		return Allowed
 	}
 	return WrongPassword
