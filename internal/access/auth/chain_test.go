@@ -96,6 +96,7 @@ func TestMayAdmit(t *testing.T) {
 }
 
 // The log must not send an operator to a method that has nothing to do with the refusal.
+// Here, the list leaves the name "deleted" to the other methods.
 func TestRefusalNamesOnlyTheRelevantMethods(t *testing.T) {
 	hash := vectors()["sha"]
 	chain := NewChain(
@@ -106,7 +107,7 @@ func TestRefusalNamesOnlyTheRelevantMethods(t *testing.T) {
 	for login, want := range map[string]string{
 		"pump:wrong":    "the password is wrong or has been replaced",
 		"nobody:wrong":  "certificate: no client certificate; users: no such user; file: no such user",
-		"deleted:wrong": "certificate: no client certificate; file: no such user", // the name belongs to another method
+		"deleted:wrong": "certificate: no client certificate; file: no such user",
 		"":              "certificate: no client certificate; file: no user name",
 	} {
 		if who, _ := chain.Authenticate(request("c", login)); who.Err == nil || who.Err.Error() != want {
@@ -134,7 +135,7 @@ func TestMissingCredentialsAreNotEmptyOnes(t *testing.T) {
 		"cheap hash": NewUsers(userMap{"pump": {cheap}}, ""),
 		"slow hash":  NewUsers(userMap{"pump": {slow}}, ""),
 	} {
-		for _, login := range []string{"pump", "pump:", "pump"} { // the second login fills the cache
+		for _, login := range []string{"pump", "pump:", "pump"} { // the second fills the cache
 			if _, got := a.Authenticate(request("c", login)); (got == Allowed) != strings.Contains(login, ":") {
 				t.Errorf("%s, %q: %v", name, login, got)
 			}

@@ -92,7 +92,8 @@ func TestCertificateBoundToken(t *testing.T) {
 
 	claims["cnf"].(map[string]any)["jkt"] = "x"
 	for _, cnf := range []any{claims["cnf"], map[string]any{"jkt": "x"}, "x"} {
-		if err := checkConfirmation(verifiedBy(ca, own), jwt.MapClaims{"cnf": cnf}); err == nil || !strings.Contains(err.Error(), "supported") {
+		err := checkConfirmation(verifiedBy(ca, own), jwt.MapClaims{"cnf": cnf})
+		if err == nil || !strings.Contains(err.Error(), "supported") {
 			t.Errorf("a proof that cannot be checked, %v: %v", cnf, err)
 		}
 	}
@@ -115,7 +116,8 @@ func TestClaimPlaceholders(t *testing.T) {
 	} {
 		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: "sub", Claims: []Claim{{"device", tt.required}}}
 		r := request(tt.id, tt.login)
-		r.Password = []byte(sign(t, jwt.SigningMethodHS256, secret, jwt.MapClaims{"sub": "x", "exp": in(time.Hour), "device": tt.claim}, nil))
+		claims := jwt.MapClaims{"sub": "x", "exp": in(time.Hour), "device": tt.claim}
+		r.Password = []byte(sign(t, jwt.SigningMethodHS256, secret, claims, nil))
 		if who, got := login.Authenticate(r); got != tt.want {
 			t.Errorf("%+v: %v, %v", tt, got, who.Err)
 		}

@@ -34,7 +34,7 @@ func TestDamagedHashesAreRefused(t *testing.T) {
 
 // A short sum would match many passwords, and a high cost would stall the broker.
 func TestHashLimits(t *testing.T) {
-	zeros := func(n int) string { return strings.Repeat("A", (4*n+2)/3) } // in Base64 without padding
+	zeros := func(n int) string { return strings.Repeat("A", (4*n+2)/3) } // in unpadded Base64
 	argon := func(cost string, salt, sum int) string {
 		return "$argon2id$v=19$" + cost + "$" + zeros(salt) + "$" + zeros(sum)
 	}

@@ -28,16 +28,17 @@ func TestFormatSubject(t *testing.T) {
 
 // Two subjects that differ must not yield the same user name. Strings are escaped as by OpenSSL.
 func TestSubjectAttributes(t *testing.T) {
-	cn := asn1.ObjectIdentifier{2, 5, 4, 3}
+	cn, uid := asn1.ObjectIdentifier{2, 5, 4, 3}, asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}
+	north := asn1.RawValue{Tag: asn1.TagUTF8String, Bytes: []byte("north")}
 	for want, set := range map[string]pkix.RelativeDistinguishedNameSET{
 		`CN=\#1 a#b`: {{Type: cn, Value: "#1 a#b"}},
 		`CN=\ a b\ `: {{Type: cn, Value: " a b "}},
 		`CN=a\09b`:   {{Type: cn, Value: "a\tb"}},
 
-		`UID=7+CN=a\+b\"\<\>\;\\`: {{Type: cn, Value: `a+b"<>;\`}, {Type: asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}, Value: "7"}},
+		`UID=7+CN=a\+b\"\<\>\;\\`: {{Type: cn, Value: `a+b"<>;\`}, {Type: uid, Value: "7"}},
 
 		`1.3.6.1.4.1.99999.1=#0C056E6F727468`: {
-			{Type: asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 1}, Value: asn1.RawValue{Tag: asn1.TagUTF8String, Bytes: []byte("north")}},
+			{Type: asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 1}, Value: north},
 		},
 		`2.5.4.3=#020107`: {{Type: cn, Value: 7}},
 	} {

@@ -86,7 +86,7 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 			continue
 		}
 		for _, k := range keys.all {
-			// The token chooses its method, so a public key could otherwise pass for an HMAC secret.
+			// The token chooses its method, and a public key must not pass for an HMAC secret.
 			allowsMethod := slices.Contains(k.methods, method)
 			fitsID := id == "" || k.id == "" || id == k.id
 			if allowsMethod && fitsID && token.Method.Verify(signed, token.Signature, k.value) == nil {
