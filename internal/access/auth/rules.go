@@ -103,7 +103,12 @@ func (p *ruleParser) parseRule(value any) error {
 	if err := checkConditions(rule); err != nil {
 		return err
 	}
-	filters, _ := rule["topics"].([]any)
+
+	filters, isList := rule["topics"].([]any)
+	isAllow := rule["permission"] == "allow"
+	if !isAllow && !isList && rule["topics"] != nil { // ignoring it would grant what it denies
+		return errors.New("in a deny rule, topics is not a list")
+	}
 	if one := rule["topic"]; one != nil {
 		if len(filters) > 0 {
 			return errors.New("a rule has both topic and topics")
@@ -113,7 +118,7 @@ func (p *ruleParser) parseRule(value any) error {
 	if len(filters) == 0 {
 		return errors.New("a rule has no topic")
 	}
-	return p.add(rule["permission"] == "allow", action, filters)
+	return p.add(isAllow, action, filters)
 }
 
 // checkConditions rejects a rule that applies to only some clients or messages.

@@ -324,6 +324,7 @@ func TestParseRules(t *testing.T) {
 		`{"acl":[{"permission":"allow","action":"all","topic":"a","qos":[0,0,0]}]}`:        "QoS",
 		`{"acl":[{"permission":"allow","action":"all","topic":"a","ipaddr":"10.0.0.1"}]}`:  `"ipaddr" of a rule is not supported`,
 		`{"acl":[{"permission":"allow","action":"all","topic":"a","topics":["b"]}]}`:       "both topic and topics",
+		`{"acl":[{"permission":"deny","action":"all","topic":"a","topics":"b"}]}`:          "topics is not a list",
 		`{"acl":[{"permission":"deny","action":"all","topic":"${zone}/#"}]}`:               "${zone} is not supported",
 		`{"acl":[{"permission":"deny","action":"all","topic":"${client_attrs.group}/#"}]}`: "${client_attrs.group} is not supported",
 		`{"acl":{"pub":"a"}}`:             "not a list",
