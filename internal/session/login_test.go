@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -91,6 +93,23 @@ func TestCredentialsRevokedDuringConnect(t *testing.T) {
 }
 
 // A refusal has the reason code, reason and hint of the authentication result.
+// A login function or a server may accept any user name. A client must not use that to pass for the
+// owner of the sessions that are being imported.
+func TestReservedPrincipalsAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		b.m.opts.Auth = auth.LoginBy(func(context.Context, *auth.Request) error { return nil })
+		for user, want := range map[string]mqtt.ReasonCode{
+			"ann": mqtt.Success, store.Importing: mqtt.BadUserNameOrPassword, store.AnyUser: mqtt.BadUserNameOrPassword,
+		} {
+			_, ack := b.tryConnect(mqtt.V5, "", func(p *mqtt.Connect) { p.Username, p.HasUsername = []byte(user), true })
+			if ack.Code != want {
+				t.Errorf("%q got %v, want %v", user, ack.Code, want)
+			}
+		}
+	})
+}
+
 func TestLoginRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for result, want := range map[auth.Result]mqtt.ReasonCode{
