@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 
 // site is a running broker that has only named listeners.
 type site struct {
+	log testutil.LogBuffer
 	*Node
 	t       *testing.T
 	dir     string
@@ -37,7 +37,7 @@ func startSite(t *testing.T, listeners string, files ...string) *site {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- Run(ctx, cfg, slog.New(slog.DiscardHandler), Control{Reload: s.reloads, Ready: func(n *Node) { s.ready <- n }})
+		ended <- Run(ctx, cfg, s.log.Logger(), Control{Reload: s.reloads, Ready: func(n *Node) { s.ready <- n }})
 	}()
 	select {
 	case s.Node = <-s.ready:

@@ -93,12 +93,18 @@ func decodeCRLs(path string, b []byte) ([]byte, error) {
 	return certs.DecodePEM(path, b)
 }
 
-// loadCRLs loads the revocation lists at path, which must be signed by the listener's client CAs.
-func loadCRLs(path string, read func() ([]byte, error), l *config.Listener) (*auth.Revoked, error) {
-	b, err := read()
-	if err == nil {
-		b, err = decodeCRLs(path, b)
+// checkCRLBlocks describes the first block of a CRL file that loadCRLs skips silently.
+func checkCRLBlocks(path string, b []byte) error {
+	text, err := decodeCRLs(path, b)
+	if err != nil {
+		return nil // loadCRLs reports it
 	}
+	return certs.CheckBlocks(path, text)
+}
+
+// loadCRLs parses the contents of a CRL file, which must be signed by the listener's client CAs.
+func loadCRLs(path string, b []byte, l *config.Listener) (*auth.Revoked, error) {
+	b, err := decodeCRLs(path, b)
 	if err != nil {
 		return nil, err
 	}

@@ -106,11 +106,8 @@ func (v *validator) checkCRLs(key, path string, l *config.Listener) {
 	if !ok {
 		return
 	}
-	if text, err := decodeCRLs(path, b); err == nil {
-		v.warnOf(key, certs.CheckBlocks(path, text))
-	}
-	read := func() ([]byte, error) { return b, nil }
-	if crls, err := loadCRLs(path, read, l); v.check(key, err) && crls.Expired(time.Now()) {
+	v.warnOf(key, checkCRLBlocks(path, b))
+	if crls, err := loadCRLs(path, b, l); v.check(key, err) && crls.Expired(time.Now()) {
 		v.warn(key, "a CRL in %s has expired: fetch a new one; its revocations still apply", path)
 	}
 }
