@@ -44,7 +44,12 @@ func TestDigest(t *testing.T) {
 }
 
 func TestDigestIsTheSameInEveryRelease(t *testing.T) {
-	if got, want := digestOf(t, "user u\ntopic read a\npattern deny b/%c"), "56734d4f0ba21d1a"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for text, want := range map[string]string{
+		"user u\ntopic read a\npattern deny b/%c": "56734d4f0ba21d1a",
+		"pattern denyfilter #":                    "4f05fb0d2ef1f4cb",
+	} {
+		if got := digestOf(t, text); got != want {
+			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
 	}
 }

@@ -24,6 +24,8 @@ func TestJoiningAGroup(t *testing.T) {
 		{file: closed + "topic consume $share/w/j/#;topic deny j/a", filter: "$share/w/j/#", want: "b"},
 		{file: "topic consume $share/w/j/#", filter: "$share/x/j/#"},
 		{file: "topic consume $share/w/j/#", filter: "j/#"},
+		{file: closed + "topic read #;topic write $share/#", filter: "$share/w/j/#"},
+		{file: closed, token: []Entry{{Allow: true, Actions: Read, Filter: "j/#"}, {Actions: Read, All: true}}, filter: "$share/w/j/#"},
 		{file: "pattern consume $share/%c/j/a", client: "w", filter: "$share/w/j/#", want: "a"},
 		{file: "topic read #", token: []Entry{{Actions: Read, Filter: "$share/w/#"}}, filter: "$share/w/j/#"},
 		{file: closed, token: []Entry{{Allow: true, Actions: Read, All: true}}, filter: "$share/w/j/#", want: "ab"},
@@ -37,6 +39,25 @@ func TestJoiningAGroup(t *testing.T) {
 		got := slices.DeleteFunc([]string{"a", "b"}, func(last string) bool { return !d.Allowed || (only != nil && !only("j/"+last)) })
 		if strings.Join(got, "") != tt.want {
 			t.Errorf("%+v: receives %v", tt, got)
+		}
+	}
+}
+
+func TestRefusedGroups(t *testing.T) {
+	for _, tt := range []struct{ file, client, filter string }{
+		{file: "topic consume $share/w", filter: "$share/w/+"}, // the line names no topics
+	} {
+		if d, _ := parseLines(t, tt.file).For(tt.client, "", nil).MaySubscribe(tt.filter); d.Allowed {
+			t.Errorf("%+v: got %+v", tt, d)
+		}
+	}
+}
+
+func TestTokenDecidesAboutGroupsWithoutAFile(t *testing.T) {
+	p := (*Rules)(nil).For("a+", "", []Entry{denyRead("$share/closed/#"), grantRead("j/#")})
+	for filter, want := range map[string]bool{"$share/open/j/#": true, "$share/closed/j/#": false, "$share/open/k/#": false} {
+		if d, _ := p.MaySubscribe(filter); d.Allowed != want {
+			t.Errorf("%s: got %+v", filter, d)
 		}
 	}
 }

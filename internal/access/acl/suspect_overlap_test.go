@@ -30,6 +30,9 @@ func TestNarrowerLineWithoutEffect(t *testing.T) {
 		"topic #; pattern denywrite locks/#":                   "use topic denywrite",
 		"topic #; pattern denyfilter #":                        "use topic denyfilter",
 		"topic readwrite #; pattern deny locks/#":              "use topic deny",
+		"topic #; pattern deny locks/#; user u; topic a":       "use topic deny",
+		"pattern a; topic #; pattern deny locks/#":             "use topic deny",
+		"topic #; topic deny a/#; topic read a/b":              `acl:3: "a/b": read has no effect`,
 		"user u; topic #; topic read a; pattern deny $share/#": "acl:3: ",
 	} {
 		if got := parseLines(t, text).Warnings(); len(got) != 1 || !strings.Contains(got[0], want) {
@@ -57,6 +60,10 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 		"pattern deny secret/#; user admin; topic #",
 		"pattern #; user admin; topic #; pattern deny secret/#",
 		"user admin; topic #; pattern deny #",
+		"topic a; pattern deny locks/#",
+		"topic read #; pattern denywrite locks/#",
+		"topic denywrite #; pattern deny locks/#",
+		"user w; topic consume $share/g/#; user admin; topic #; pattern deny secret/#",
 		"pattern deny $share/#; user w; topic $share/g/#; topic read $share/g/a",
 	} {
 		if got := parseLines(t, text).Warnings(); got != nil {

@@ -16,6 +16,9 @@ func TestSuspectLines(t *testing.T) {
 		"# note\rtopic readwrite #\r":    `acl:1: "# note\rtopic readwrite #\r": a lone carriage return`,
 		"user K\xf6ln":                   "legacy encoding",
 		"topic deny\u00a0a/b":            "invisible or typographic",
+		"user #":                         "only this exact name",
+		"user +":                         "only this exact name",
+		"user %u":                        "only this exact name",
 		"user *":                         "only this exact name",
 		"\ntopic read dev/%c":            `acl:2: "dev/%c": %c and %u are replaced only in pattern lines`,
 		"pattern read dev/${clientid}/#": "the only placeholders",
@@ -25,6 +28,7 @@ func TestSuspectLines(t *testing.T) {
 		"user ann\npattern write a":      "applies to all clients",
 
 		"user CN=Ann Lee,O=Plant\ntopic read living room/#\npattern read $SYS/#\npattern write %u/read\ntopic a/%C3%A4": "",
+		"user '\nuser 't Hart\ntopic read read\ntopic denywrite $share/#\ntopic consume $share/g/a":                     "",
 	} {
 		r, err := Parse("acl", []byte(text))
 		if err != nil {
@@ -33,6 +37,12 @@ func TestSuspectLines(t *testing.T) {
 		if got := strings.Join(r.Warnings(), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
+	}
+}
+
+func TestWarningsAreLimited(t *testing.T) {
+	if got := parse(t, strings.Repeat("user *\n", 1000)).Warnings(); len(got) != maxErrors {
+		t.Errorf("got %d warnings", len(got))
 	}
 }
 
