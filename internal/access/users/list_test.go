@@ -120,6 +120,17 @@ func TestRotation(t *testing.T) {
 	}
 }
 
+func TestUnlessRevokedCreatesNewUsers(t *testing.T) {
+	n := newNode(t)
+	if got := n.set(Change{Name: "pump", UnlessRevoked: true}); got.Outcome != Created || got.WasDeleted {
+		t.Errorf("a new name got %+v", got)
+	}
+	n.revoke("pump")
+	if got := n.set(Change{Name: "pump"}); got.Outcome != Created || !got.WasDeleted {
+		t.Errorf("a deleted name got %+v", got)
+	}
+}
+
 func TestRotationKeepsClientID(t *testing.T) {
 	n := newNode(t)
 	_, hash := auth.GeneratePassword()
@@ -144,7 +155,11 @@ func TestInvalidChanges(t *testing.T) {
 		{Name: store.AnyUser},
 		{Name: strings.Repeat("x", maxName+1)},
 		{Name: "a", Hash: "plain"},
+		{Name: "a", Hash: hashOfSize(maxHash + 1)},
+		{Name: "a", Hash: hashOfSize(100), Password: "both"},
+		{Name: "a", Password: strings.Repeat("x", maxPassword+1)},
 		{Name: "a", KeepOld: -1},
+		{Name: "a", KeepOld: maxKeepOld + 1},
 		{Name: "a", Hash: auth.SaltedSHA256(nil, make([]byte, 32)) + "\n"},
 	} {
 		n.refuse(ErrInvalid, Change{Name: "good"}, c)
@@ -267,7 +282,6 @@ func TestFailingDisk(t *testing.T) {
 	n, other := newNode(t), newNode(t)
 	n.set(Change{Name: "stolen"})
 	other.set(Change{Name: "merged"})
-	errDisk := errors.New("the disk is full")
 	works := func(_ int64, write func() error) error { return write() }
 	n.SetBudgets(works, func(int64, func() error) error { return errDisk })
 	n.refuse(errDisk, Change{Name: "stolen"})
@@ -297,5 +311,24 @@ func TestPage(t *testing.T) {
 	}
 	if !slices.Equal(got[1:], []string{"a1", "a1 b", "a10", "c1", "d1", "z1"}) {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestPagesAreSortedWhateverTheOrderOfCreation(t *testing.T) {
+	n := newNode(t)
+	var changes []Change
+	for _, i := range rand.New(rand.NewPCG(testutil.Seed(t), 0)).Perm(50) {
+		changes = append(changes, Change{Name: fmt.Sprintf("%02d", i)})
+	}
+	_, err := n.Set(t.Context(), changes)
+	testutil.Must(t, err)
+
+	after := ""
+	for i := range changes {
+		page, more := n.Page("", after, 1)
+		if len(page) != 1 || page[0].Name != fmt.Sprintf("%02d", i) || more != (i < len(changes)-1) {
+			t.Fatalf("after %q: got %+v, more: %t", after, page, more)
+		}
+		after = page[0].Name
 	}
 }
