@@ -22,7 +22,7 @@ type Permissions struct {
 	entries       []Entry
 	rules         *Rules // nil if there is no ACL file
 	section       *section
-	consumable    []rule   // grants within one group; see maySubscribeShared
+	consumable    []rule   // rules within one group; see maySubscribeShared
 	deniedFilters []string // see WithDeniedFilters
 	deniedBy      string   // the source to report for deniedFilters
 	unrestricted  bool     // there are no rules, so only deniedFilters restricts the client
@@ -129,10 +129,14 @@ func (p *Permissions) decide(a Action, name, filter string) Decision {
 // patterns returns the pattern rules of the ACL file. As in mosquitto, patterns do not apply to a
 // client whose ID or user name contains a wildcard.
 func (p *Permissions) patterns() []rule {
-	if p.rules == nil || strings.ContainsAny(p.client, "+#") || strings.ContainsAny(p.user, "+#") {
+	if p.rules == nil || p.hasWildcardName() {
 		return nil
 	}
 	return p.rules.patterns
+}
+
+func (p *Permissions) hasWildcardName() bool {
+	return strings.ContainsAny(p.client, "+#") || strings.ContainsAny(p.user, "+#")
 }
 
 // all iterates over the rules in order of precedence.
