@@ -31,6 +31,7 @@ func TestJoiningAGroup(t *testing.T) {
 		{file: closed + "topic read #;topic write $share/#", filter: "$share/w/j/#"},
 		{file: closed, token: []Entry{{Allow: true, Actions: Read, Filter: "j/#"}, {Actions: Read, All: true}}, filter: "$share/w/j/#"},
 		{file: "pattern consume $share/%c/j/a", client: "w", filter: "$share/w/j/#", want: "a"},
+		{file: "pattern consume $share/%c/j/a", client: "$queue", filter: "$share/$queue/j/#", want: "a"},
 		{file: "topic read #", token: []Entry{{Actions: Read, Filter: "$share/w/#"}}, filter: "$share/w/j/#"},
 		{file: closed, token: []Entry{{Allow: true, Actions: Read, All: true}}, filter: "$share/w/j/#", want: "ab"},
 		{token: []Entry{{Allow: true, Actions: Read, Filter: "j/#"}, {Actions: Read, All: true}}, filter: "$share/w/j/#", want: "ab"},
@@ -50,6 +51,7 @@ func TestJoiningAGroup(t *testing.T) {
 func TestRefusedGroups(t *testing.T) {
 	for _, tt := range []struct{ file, client, filter string }{
 		{file: "topic consume $share/w", filter: "$share/w/+"}, // the line names no topics
+		{file: "pattern consume $share/w/%c/#", client: "$SYS", filter: "$share/w/$SYS/#"},
 	} {
 		if d, _ := parseLines(t, tt.file).For(tt.client, "", nil).MaySubscribe(tt.filter); d.Allowed {
 			t.Errorf("%+v: got %+v", tt, d)

@@ -132,11 +132,20 @@ func (r *rule) hasFilter(filter string, p *Permissions) bool {
 // does not apply to such values. A deny still does, so that a client cannot evade it by its choice
 // of name.
 func (r *rule) canSubstitute(p *Permissions) bool {
+	firstLevel := 0 // of the topics that the rule is about
+	if r.Actions == Consume {
+		firstLevel = shareLevels
+	}
+
 	for i, l := range r.levels {
 		name := p.placeholderValue(l.placeholder)
+		beginsTopic := i == firstLevel && l.before == ""
 		switch {
 		case l.placeholder == 0:
-		case name == "", r.Allow && strings.ContainsAny(name, "/+#"), r.Allow && i == 0 && l.before == "" && name[0] == '$':
+		case name == "":
+			return false
+		case !r.Allow:
+		case strings.ContainsAny(name, "/+#"), beginsTopic && name[0] == '$':
 			return false
 		}
 	}
