@@ -68,7 +68,6 @@ func (p *parser) finish() {
 	}
 	slices.SortStableFunc(p.rules.patterns, deniesFirst)
 	for _, s := range p.rules.users {
-		s.rules = slices.Clip(s.rules)
 		slices.SortStableFunc(s.rules, deniesFirst)
 		s.buildIndex()
 	}

@@ -156,11 +156,11 @@ func (r *rule) canSubstitute(p *Permissions) bool {
 func (r *rule) matchesLevels(name string, p *Permissions) bool {
 	rest, more := name, true // more is true while a level remains, even an empty one
 	for i, l := range r.levels {
-		wild := l.placeholder == 0 && (l.before == "+" || l.before == "#")
+		wild := l.before == "+" || l.before == "#" // in a valid filter, that is the whole level
 		switch {
 		case wild && i == 0 && strings.HasPrefix(name, "$"): // [MQTT-4.7.2-1]
 			return false
-		case wild && l.before == "#": // # also matches the parent level
+		case l.before == "#": // # also matches the parent level
 			return true
 		case !more:
 			return false
@@ -168,6 +168,7 @@ func (r *rule) matchesLevels(name string, p *Permissions) bool {
 			_, rest, more = strings.Cut(rest, "/")
 			continue
 		}
+
 		for _, part := range [...]string{l.before, p.placeholderValue(l.placeholder), l.after} {
 			var ok bool
 			rest, ok = strings.CutPrefix(rest, part)
@@ -175,6 +176,8 @@ func (r *rule) matchesLevels(name string, p *Permissions) bool {
 				return false
 			}
 		}
+
+		// The level has to end here, or the pattern dev/%c would give the client c the topic dev/c2.
 		more = rest != ""
 		if more {
 			if rest[0] != '/' {
