@@ -23,7 +23,8 @@ func (p *Permissions) Describe(limit int) (first []Entry, total int, restricted 
 		add(Entry{Allow: true, Actions: Publish | Read, All: true})
 	}
 	for r := range p.all() {
-		if r.Actions != 0 && r.canSubstitute(p) {
+		isInvalidGrant := r.Actions == 0 // see newRule
+		if !isInvalidGrant && r.canSubstitute(p) {
 			add(r.substitute(p))
 		}
 	}

@@ -47,7 +47,8 @@ func (p *Permissions) Narrow(filter string) (filters []string) {
 			continue
 		}
 		common, some := topic.Overlap(p.expand(r, filter, levels), levels)
-		if narrow := strings.Join(common, "/"); some && narrow != "" {
+		narrow := strings.Join(common, "/")
+		if some && narrow != "" { // + and /# overlap only in the empty name, which is not a topic
 			filters = append(filters, narrow)
 		}
 	}
@@ -68,9 +69,12 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 		if r.Actions&Read == 0 {
 			continue
 		}
+
+		fromAuth := n <= len(p.authRules)
 		ruleLevels := p.expand(r, filter, filterLevels)
 		common, some := topic.Overlap(ruleLevels, filterLevels)
 		all := topic.Covers(ruleLevels, filterLevels)
+		// A grant that earlier denies leave nothing of would accept a subscription that stays silent.
 		decided := slices.ContainsFunc(denied, func(by []string) bool { return topic.Covers(by, common) })
 		switch {
 		case !some || decided:
@@ -79,14 +83,14 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 				d = Decision{Allowed: true, Source: r.Source}
 			}
 			if all {
-				d.FromAuth = n <= len(p.authRules)
+				d.FromAuth = fromAuth
 				return d, len(denied) == 0
 			}
 		case all: // this deny covers the filter, so later rules are irrelevant
-			fromAuth := n <= len(p.authRules)
 			// A denyfilter line also overrides earlier grants for a part of the filter. Otherwise
 			// the subscription would succeed, and silently miss the topics of the later grants.
-			if !d.Allowed || (r.Exact && !fromAuth) {
+			isDenyfilter := r.Exact && !fromAuth
+			if !d.Allowed || isDenyfilter {
 				d = Decision{Source: r.Source, ByFilter: r.Exact}
 			}
 			d.FromAuth = fromAuth

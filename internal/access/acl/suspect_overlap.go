@@ -156,7 +156,11 @@ func (d *denyPattern) word() string {
 // meant for a wider topic line of its section.
 func (s *overlapSearch) checkDenyPattern(deny denyPattern) {
 	section := s.rules.users[deny.user]
-	if section == nil || deny.isAboutGroups() || s.grantsConsume || s.comparisons >= maxComparisons {
+	if section == nil || s.comparisons >= maxComparisons {
+		return
+	}
+	// A deny pattern also keeps clients out of groups, and restricts the consume lines of all users.
+	if deny.isAboutGroups() || s.grantsConsume {
 		return
 	}
 	if deny.Exact && len(s.sections) > 1 { // it also overrides the narrower grants of other users
@@ -165,12 +169,16 @@ func (s *overlapSearch) checkDenyPattern(deny denyPattern) {
 
 	denied := deny.levelsForAnyClient()
 	s.comparisons += len(s.rules.patterns)
-	if slices.ContainsFunc(s.rules.patterns, func(r rule) bool { return r.Allow && overlap(r.levelsForAnyClient(), denied) }) {
+	isRestricted := func(r rule) bool { return r.Allow && overlap(r.levelsForAnyClient(), denied) }
+	if slices.ContainsFunc(s.rules.patterns, isRestricted) {
 		return
 	}
+
 	for _, g := range s.expandRules(section.rules, "", "") {
 		overrides := g.Allow && g.Actions&deny.Actions != 0 && topic.Covers(g.filter, denied)
-		if overrides && (deny.Exact || !slices.Equal(g.filter, denied)) {
+		// A grant of the very same topics is a deliberate exception for this user.
+		isException := !deny.Exact && slices.Equal(g.filter, denied)
+		if overrides && !isException {
 			s.warn(deny.Source, deny.Filter, fmt.Sprintf(
 				"pattern %s has no effect, because the topic line %s takes precedence: use topic %[1]s in that section",
 				deny.word(), g.Source))

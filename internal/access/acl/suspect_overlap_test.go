@@ -60,6 +60,7 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 		"pattern deny secret/#; user admin; topic #",
 		"pattern #; user admin; topic #; pattern deny secret/#",
 		"user admin; topic #; pattern deny #",
+		"topic #; topic denywrite locks/#",
 		"topic a; pattern deny locks/#",
 		"topic read #; pattern denywrite locks/#",
 		"topic denywrite #; pattern deny locks/#",
