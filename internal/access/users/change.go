@@ -162,6 +162,7 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 	old := d.began.fields()
 	next := old.next(d.Name, now)
 	next.hash = d.Hash
+	wasDeleted := d.began != "" && old.hash == ""
 	switch {
 	case d.Outcome == Exists, d.UnlessExists && l.Get(d.Name).isLive():
 		d.Result = Result{Outcome: Exists}
@@ -173,12 +174,13 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 		}
 	case old.hash != "":
 		d.Outcome = Replaced
-	case d.began != "" && d.UnlessRevoked:
+	case wasDeleted && d.UnlessRevoked:
 		d.Result = Result{Outcome: Skipped}
 		return "", nil
 	default:
-		d.Outcome, d.WasDeleted = Created, d.began != ""
+		d.Outcome, d.WasDeleted = Created, wasDeleted
 	}
+
 	if d.Outcome == Replaced && d.KeepOld > 0 {
 		kept := l.keep(old.hash, d.KeepOld)
 		next.old = []oldHash{kept}
@@ -188,11 +190,13 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 			}
 			next.old = append(next.old, o)
 		}
+		// A kept password that becomes the current one again must not count against maxOld.
 		next.old = slices.DeleteFunc(next.old, func(o oldHash) bool { return o.hash == d.Hash })
 	}
 	if len(next.old) > maxOld {
 		return "", fmt.Errorf("%w: %q already has %d", ErrTooManyPasswords, d.Name, maxOld)
 	}
+
 	if len(next.old) > 0 {
 		next.sinceReset = next.version - old.reset()
 	}

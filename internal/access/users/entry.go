@@ -54,17 +54,22 @@ func parseEntry(line []byte) (e entry, ok bool) {
 	if end <= 0 || len(line) > maxEntry {
 		return "", false
 	}
+
 	e = entry(line)
 	sum, err := strconv.ParseUint(string(e[end:]), 16, 32)
 	if err != nil || uint32(sum) != crc32.ChecksumIEEE(line[:end]) {
 		return "", false
 	}
+
 	f := e.fields()
-	return e, checkName(f.name) == nil && f.isOrdered() && f.version < math.MaxInt64/2
+	canBeRevoked := f.version < math.MaxInt64/2 // a tombstone needs a higher version
+	return e, checkName(f.name) == nil && f.isOrdered() && canBeRevoked
 }
 
 func (f fields) reset() int64 { return f.version - f.sinceReset }
 
+// isOrdered reports whether the deletion, the reset and the version are in that order. Otherwise
+// the tombstone that follows f could lose to it.
 func (f fields) isOrdered() bool {
 	return f.version > 0 && f.sinceReset >= 0 && f.revoked >= 0 && f.revoked <= f.reset()
 }

@@ -178,8 +178,12 @@ func (l *List) Page(contains, after string, limit int) (page []User, more bool) 
 			first, beyond = first[:limit], first[limit]
 		}
 	}
+
+	// Trimming along the way bounds the memory, and lets most entries be skipped without decoding.
 	for e := range l.All() {
-		if name := e.name(); name > after && (beyond == "" || e < beyond) && strings.Contains(name, contains) && e.isLive() {
+		name := e.name()
+		mayFit := name > after && (beyond == "" || e < beyond)
+		if mayFit && strings.Contains(name, contains) && e.isLive() {
 			first = append(first, e)
 			if len(first) > 2*limit {
 				trim()
@@ -187,6 +191,7 @@ func (l *List) Page(contains, after string, limit int) (page []User, more bool) 
 		}
 	}
 	trim()
+
 	for _, e := range first {
 		page = append(page, l.describe(e))
 	}

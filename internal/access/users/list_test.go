@@ -316,17 +316,17 @@ func TestPage(t *testing.T) {
 
 func TestPagesAreSortedWhateverTheOrderOfCreation(t *testing.T) {
 	n := newNode(t)
-	var changes []Change
-	for _, i := range rand.New(rand.NewPCG(testutil.Seed(t), 0)).Perm(50) {
-		changes = append(changes, Change{Name: fmt.Sprintf("%02d", i)})
+	n.options.Path = ""
+	n.restart()
+	const count = 50
+	for _, i := range rand.New(rand.NewPCG(testutil.Seed(t), 0)).Perm(count) {
+		n.set(Change{Name: fmt.Sprintf("%02d", i)})
 	}
-	_, err := n.Set(t.Context(), changes)
-	testutil.Must(t, err)
 
 	after := ""
-	for i := range changes {
+	for i := range count {
 		page, more := n.Page("", after, 1)
-		if len(page) != 1 || page[0].Name != fmt.Sprintf("%02d", i) || more != (i < len(changes)-1) {
+		if len(page) != 1 || page[0].Name != fmt.Sprintf("%02d", i) || more != (i < count-1) {
 			t.Fatalf("after %q: got %+v, more: %t", after, page, more)
 		}
 		after = page[0].Name

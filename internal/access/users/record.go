@@ -31,15 +31,18 @@ func (r *Record) fields() fields {
 // Validate checks a record. Its errors wrap ErrInvalid and contain no secret.
 func (r *Record) Validate() error {
 	const maxVersion = 200_000_000_000_000 // it has to be a time with a year of four digits
-	deleted := r.Hash == ""
+	deleted, hasVersionOfDeletion := r.Hash == "", r.Version == r.Revoked
 	switch {
-	case !r.fields().isOrdered() || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
+	case !r.fields().isOrdered() || r.Version > maxVersion || deleted != hasVersionOfDeletion:
 		return invalid("its versions are inconsistent")
 	case len(r.Old) > maxOld || (deleted && len(r.Old) > 0):
+		// A login tries every hash. Enough of them would also exceed maxEntry, so that the other
+		// nodes skip the line, and this node finds its journal damaged at the next start.
 		return invalid("it has too many old passwords")
 	case deleted:
 		return checkName(r.Name)
 	}
+
 	err := cmp.Or(checkName(r.Name), checkHash(r.Hash))
 	for _, o := range r.Old {
 		err = cmp.Or(err, checkHash(o.Hash))

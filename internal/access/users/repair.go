@@ -24,17 +24,28 @@ func Repair(path string, data []byte) error {
 			}
 			continue
 		}
+
 		delete(lines, entry(line).name())
 		for field := range strings.SplitSeq(string(line), "\t") {
-			// If a line feed was overwritten, the next name follows the checksum.
-			if _, err := strconv.ParseInt(field, 10, 64); err != nil && len(field) > checksumSize {
+			// If a line feed was overwritten, the next name follows the checksum. The last digits of
+			// a time are not such a name, although a user may be called that.
+			_, err := strconv.ParseInt(field, 10, 64)
+			isNumber := err == nil
+			if !isNumber && len(field) > checksumSize {
 				delete(lines, field[checksumSize+1:])
 			}
 		}
 	}
+
 	for line := range bytes.SplitSeq(replica.Witnessed(path), []byte("\n")) {
 		e, ok := parseEntry(line)
-		if old := entry(lines[e.name()]); ok && e.compare(old) > 0 && (old.isLive() || !e.isLive()) {
+		if !ok {
+			continue
+		}
+		// The witness may lack a later deletion, so it must not bring a user back.
+		old := entry(lines[e.name()])
+		revives := e.isLive() && !old.isLive()
+		if e.compare(old) > 0 && !revives {
 			lines[e.name()] = string(e)
 		}
 	}

@@ -52,6 +52,7 @@ func (ts *turns) await(ctx context.Context, names []string, exclusive bool) (rel
 }
 
 func (t *turn) conflictsWith(other *turn) bool {
+	// Searching the longer list keeps a single change from walking through a whole import.
 	few, many := t.names, other.names
 	if len(few) > len(many) {
 		few, many = many, few

@@ -60,6 +60,7 @@ func (l *List) begin(ctx context.Context, changes []Change) (drafts []draft, rel
 	for i, c := range changes {
 		drafts[i].Change = c
 		if c.UnlessExists && l.Get(c.Name).isLive() {
+			// This is final. The change takes no turn, so it must not create the user after a deletion.
 			drafts[i].Outcome = Exists
 		} else {
 			names, exclusive = append(names, c.Name), exclusive || c.UnlessExists
@@ -71,7 +72,7 @@ func (l *List) begin(ctx context.Context, changes []Change) (drafts []draft, rel
 		d := &drafts[i]
 		d.began = l.Get(d.Name)
 		if d.UnlessExists && d.began.isLive() {
-			d.Outcome = Exists
+			d.Outcome = Exists // created during the wait, so there is nothing to hash
 		}
 	}
 	return drafts, release, err
@@ -84,9 +85,12 @@ func (l *List) confirmAdded(ctx context.Context, drafts []draft, results []Resul
 	if l.cluster == nil || !slices.ContainsFunc(drafts, isAdded) {
 		return
 	}
+
 	_, _ = l.catchUp(ctx, false) // the users are stored, so the caller needs the passwords anyway
 	for i, d := range drafts {
-		if hashes := l.Hashes(d.Name); isAdded(d) && hashes != nil && !slices.Contains(hashes, d.Hash) {
+		hashes := l.Hashes(d.Name) // nil if the user has been deleted since
+		hasLost := hashes != nil && !slices.Contains(hashes, d.Hash)
+		if isAdded(d) && hasLost {
 			results[i] = Result{Outcome: Exists}
 		}
 	}
@@ -103,7 +107,9 @@ func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
 func (l *List) checkChanges(changes iter.Seq[Change]) error {
 	var more amount
 	for c := range changes {
-		if old := l.Get(c.Name); old == "" || (!old.isLive() && !c.UnlessRevoked) {
+		old := l.Get(c.Name)
+		creates := old == "" || (!old.isLive() && !c.UnlessRevoked)
+		if creates {
 			more.add(amount{1, c.maxSize() - amountOf(old).bytes}, 1)
 		}
 		if more.users > MaxUsers || more.bytes > l.opts.MaxBytes {
@@ -191,16 +197,21 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 	ctx = context.WithoutCancel(ctx) // the Cluster has timeouts of its own
 	now := l.opts.Now().UnixMilli()
 	current, stale := l.prepare(ctx, false)
-	if errors.Is(stale, ErrOldNodes) || (!current && (!l.Ready() || l.Len() == 0)) {
+	// Saving a tombstone would create a journal, which the next start may take for the whole list.
+	lacksList := !l.Ready() || l.Len() == 0
+	if errors.Is(stale, ErrOldNodes) || (!current && lacksList) {
 		return nil, cmp.Or(stale, ErrUnavailable)
 	}
+
 	var tombstones []entry
 	var more amount
 	for _, name := range names {
 		e := l.Get(name)
 		found = append(found, e.isLive())
-		// Unless the list is current, the user may have been created in the meantime.
-		if e.isLive() || (!current && checkName(name) == nil) {
+		// Unless the list is current, the user may have been created in the meantime. A tombstone
+		// with an invalid name would make the journal unreadable.
+		mayExistUnseen := !current && checkName(name) == nil
+		if e.isLive() || mayExistUnseen {
 			e = e.tombstone(name, now)
 			more.add(l.growth(e), 1)
 		}
@@ -208,6 +219,7 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 			tombstones = append(tombstones, e)
 		}
 	}
+
 	release, err := l.reserve(more)
 	if err != nil {
 		return nil, err
