@@ -156,7 +156,7 @@ func (r *rule) canSubstitute(p *Permissions) bool {
 func (r *rule) matchesLevels(name string, p *Permissions) bool {
 	rest, more := name, true // more is true while a level remains, even an empty one
 	for i, l := range r.levels {
-		wild := l.before == "+" || l.before == "#" // in a valid filter, that is the whole level
+		wild := l.before == "+" // # is never the first level, because a placeholder precedes it
 		switch {
 		case wild && i == 0 && strings.HasPrefix(name, "$"): // [MQTT-4.7.2-1]
 			return false
@@ -177,7 +177,7 @@ func (r *rule) matchesLevels(name string, p *Permissions) bool {
 			}
 		}
 
-		// The level has to end here, or the pattern dev/%c would give the client c the topic dev/c2.
+		// The level has to end here, or dev/%c would give the client c the topic dev/c2.
 		more = rest != ""
 		if more {
 			if rest[0] != '/' {

@@ -74,7 +74,7 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 		ruleLevels := p.expand(r, filter, filterLevels)
 		common, some := topic.Overlap(ruleLevels, filterLevels)
 		all := topic.Covers(ruleLevels, filterLevels)
-		// A grant that earlier denies leave nothing of would accept a subscription that stays silent.
+		// A grant within an earlier deny would accept a subscription that never gets a message.
 		decided := slices.ContainsFunc(denied, func(by []string) bool { return topic.Covers(by, common) })
 		switch {
 		case !some || decided:

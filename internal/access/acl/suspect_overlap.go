@@ -159,7 +159,7 @@ func (s *overlapSearch) checkDenyPattern(deny denyPattern) {
 	if section == nil || s.comparisons >= maxComparisons {
 		return
 	}
-	// A deny pattern also keeps clients out of groups, and restricts the consume lines of all users.
+	// A deny pattern also keeps clients out of groups, and restricts every user's consume lines.
 	if deny.isAboutGroups() || s.grantsConsume {
 		return
 	}
