@@ -95,7 +95,7 @@ func (m *member) refresh() {
 func TestChangesAreSharedAndSaved(t *testing.T) {
 	var log noteLog
 	a, b := log.join(t), log.join(t)
-	a.now = a.now.AddDate(1, 0, 0) // a change follows the acknowledged ones, whatever the clocks say
+	a.now = a.now.AddDate(1, 0, 0) // a change follows the acknowledged ones despite the clocks
 	first := a.set(Change{Name: "pump"}).Password
 	a.set(Change{Name: "stolen"})
 

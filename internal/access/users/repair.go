@@ -27,8 +27,8 @@ func Repair(path string, data []byte) error {
 
 		delete(lines, entry(line).name())
 		for field := range strings.SplitSeq(string(line), "\t") {
-			// If a line feed was overwritten, the next name follows the checksum. The last digits of
-			// a time are not such a name, although a user may be called that.
+			// If a line feed was overwritten, the next name follows the checksum. The last digits
+			// of a time are not such a name, although a user may be called that.
 			_, err := strconv.ParseInt(field, 10, 64)
 			isNumber := err == nil
 			if !isNumber && len(field) > checksumSize {

@@ -60,7 +60,7 @@ func (l *List) begin(ctx context.Context, changes []Change) (drafts []draft, rel
 	for i, c := range changes {
 		drafts[i].Change = c
 		if c.UnlessExists && l.Get(c.Name).isLive() {
-			// This is final. The change takes no turn, so it must not create the user after a deletion.
+			// The change takes no turn, so it must not create the user after a later deletion.
 			drafts[i].Outcome = Exists
 		} else {
 			names, exclusive = append(names, c.Name), exclusive || c.UnlessExists
