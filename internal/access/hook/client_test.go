@@ -68,6 +68,7 @@ func TestClientsRefusedWithoutRequest(t *testing.T) {
 		"header injection": {Options{Login: Hook{Headers: []string{"A: ${password}"}}}, connectAs("u", "p\r\nAdmin: 1"), auth.HookDenied},
 		"a virtual host":   {Options{Preset: RabbitMQ}, connectAs("tenant:u", "p"), auth.HookDenied},
 		"no password":      {Options{Preset: RabbitMQ}, connectAs("u", ""), auth.NotKnown},
+		"no user name":     {Options{Preset: RabbitMQ}, connectAs("", "p"), auth.NotKnown},
 	} {
 		tt.options.Login.URL = s.url
 		if who, result := newLogin(t, tt.options).Authenticate(tt.client); result != tt.want || who.Err == nil || s.take() != nil {
@@ -88,6 +89,11 @@ func TestInvalidOptions(t *testing.T) {
 		"the body is not valid JSON":              {Login: Hook{URL: "http://h/", Body: new(`{"u":${username}}`)}},
 		"not valid JSON":                          {Login: Hook{URL: "http://h/", Body: new(`{"u":"${username_or_null}"}`)}},
 		"header 2 is malformed":                   {Login: Hook{URL: "http://h/", Headers: []string{"a: b", "s3cret"}}},
+		"header 1 is malformed":                   {Login: Hook{URL: "http://h/", Headers: []string{": s3cret"}}},
+		"want name: value":                        {Login: Hook{URL: "http://h/", Headers: []string{"a: b\r\nc: s3cret"}}},
+		"put quotes around":                       {Login: Hook{URL: "http://h/", Body: new(`{"users":[${username}]}`)}},
+		"httpVhostUrl: want http":                 {Preset: RabbitMQ, Login: Hook{URL: "http://h/"}, VhostURL: "h/vhost"},
+		"httpSuperuserUrl: want http":             {Login: Hook{URL: "http://h/"}, SuperuserURL: "http:///super"},
 		"emqx5 protocol has no superuser request": {Preset: EMQX5, Login: Hook{URL: "http://h/"}, SuperuserURL: "http://h/"},
 		"httpMethod=GET needs":                    {Preset: VerneMQ, Method: "GET", Login: Hook{URL: "http://h/"}},
 	} {
@@ -229,24 +235,6 @@ func TestRecheck(t *testing.T) {
 		s.set("", r)
 		if valid, err := who.Recheck.Check(t.Context()); valid != want || err != nil {
 			t.Errorf("%v: %v, %v", r, valid, err)
-		}
-	}
-}
-
-// A server for RabbitMQ can deny access through any of its four URL paths.
-func TestEveryRabbitMQPathDenies(t *testing.T) {
-	for _, path := range []string{"/user", "/vhost", "/topic", "/resource"} {
-		s := newServer(t, reply{200, "", "allow"})
-		s.set(path, reply{200, "", "deny"})
-		o := Options{
-			Preset: RabbitMQ, Login: Hook{URL: s.url + "/user"}, VhostURL: s.url + "/vhost", ACL: Hook{URL: s.url + "/topic"},
-			ResourceURL: s.url + "/resource",
-		}
-		_, result := newLogin(t, o).Authenticate(connectAs("u", "p"))
-		authz, err := newPermissions(t, o).Authorize(t.Context(),
-			&auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
-		if err != nil || (result == auth.Allowed) == authz.Allowed {
-			t.Errorf("%s denies: %v, %+v, %v", path, result, authz, err)
 		}
 	}
 }

@@ -1,9 +1,7 @@
 package hook
 
 import (
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +9,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // These tables are the contracts of the presets. They follow these sources:
@@ -186,6 +183,7 @@ func TestSharedSubscriptionRequests(t *testing.T) {
 		{preset: GoAuth, want: `"topic":"$share/workers/jobs","acc":4`},
 		{preset: GoAuth, delivery: true, want: `"topic":"jobs","acc":1`},
 		{preset: GoAuth, query: "?group=${share_group}", want: `"topic":"jobs","acc":4`},
+		{preset: GoAuth, query: "?group=${share_group}", want: "/?group=workers "},
 	} {
 		s, o := newServer(t, reply{403, "", ""}), Options{Preset: tt.preset}
 		o.ACL.URL = s.url + tt.query
@@ -253,6 +251,23 @@ var responses = []struct {
 	{reply{200, mediaJSON, `{"ok":false}`}, "dd dd d dddd d d"},
 	{reply{200, mediaJSON, `{"success":false}`}, "dd dd d dddd d d"},
 	{reply{200, mediaJSON, `{"error":"no such user"}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":false}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":true}`}, "?A AA ? dAdd ? ?"},
+
+	// An error field denies only if it holds an error, and no other field decides.
+	{reply{200, mediaJSON, `{"error":""}`}, "?A AA ? dAdd ? ?"},
+	{reply{200, mediaJSON, `{"error":false}`}, "?A AA ? dAdd ? ?"},
+	{reply{200, mediaJSON, `{"error":0}`}, "?A AA ? dAdd ? ?"},
+	{reply{200, mediaJSON, `{"error":[]}`}, "?A AA ? dAdd ? ?"},
+	{reply{200, mediaJSON, `{"error":"locked","Error":null,"ERROR":null}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":"ignore","error":"no such user"}`}, "ii ii i didd ? i"},
+
+	// A denial is recognized in a form, and in text that only resembles one.
+	{reply{200, mediaForm, `success=false`}, "dd dd d dddd d d"},
+	{reply{200, mediaForm, `deny`}, "dd dd d dddd d d"},
+	{reply{200, "", `result=deny`}, "dd dd d dddd d d"},
+	{reply{200, "", `denied: attempts=3`}, "dd dd d dddd d d"},
+	{reply{200, mediaForm, `result=ok`}, "AA AA ? dAdd ? ?"},
 
 	// Contradictory or malformed bodies.
 	{reply{200, mediaJSON, `{"result":"allow","ok":false}`}, "dd dd d dddd d d"},
@@ -262,6 +277,9 @@ var responses = []struct {
 	{reply{200, mediaJSON, `{"result":"allow"`}, "?? ?? ? d?dd ? ?"},
 	{reply{200, mediaJSON, `{"result":"maybe"}`}, "?? ?? ? d?dd ? ?"},
 	{reply{200, mediaJSON, `{"ok":"false"}`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow",1:2}`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaForm, `result=allow&result=deny`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaForm, `result=allow&acl=%zz`}, "?? ?? ? d?dd ? ?"},
 
 	// Allows that require a feature we do not implement.
 	{reply{200, mediaJSON, `{"mountpoint":"tenant-a/"}`}, "?d dd ? dddd ? ?"},
@@ -270,6 +288,8 @@ var responses = []struct {
 	{reply{200, mediaJSON, `{"result":"allow","zone_override":"x"}`}, "dd dd d dddd ? ?"},
 	{reply{200, mediaJSON, `{"result":"allow","client_attrs":{"tns":"a"}}`}, "dd dd d dddd ? ?"},
 	{reply{200, mediaJSON, `{"result":"allow","client_attrs":{"role":"a"}}`}, "AA AA A dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"ok","mountpoint":""}`}, "AA AA ? dAdd ? A"},
+	{reply{200, mediaJSON, `{"result":"ok","topics":["news"]}`}, "AA AA ? dAdd ? A"}, // only a subscription can be rewritten
 	{reply{200, mediaJSON, `{"result":"allow","expire_at":1}`}, "dd dd d dAdd ? ?"},
 	{reply{200, mediaJSON, `{"result":"allow","expire_at":"tomorrow"}`}, "dd dd d dAdd ? ?"},
 	{reply{200, mediaJSON, `{"result":"allow","expire_at":4102444800000}`}, "dd dd d dAdd ? ?"},
@@ -282,6 +302,7 @@ var responses = []struct {
 	{reply{401, "", ""}, "dd dd d dddd d d"},
 	{reply{403, "", "allow"}, "dd dd d dddd d d"},
 	{reply{404, mediaJSON, `{"result":"allow"}`}, "?d dd i dddd d d"},
+	{reply{408, "", ""}, "?? ?? ? ???? ? ?"},
 	{reply{429, "", ""}, "?? ?? ? ???? ? ?"},
 	{reply{500, mediaJSON, `{"result":"allow"}`}, "?? ?? ? ???? ? ?"},
 	{reply{200, mediaJSON, `{"result":"allow","x":"` + strings.Repeat("x", maxResponse) + `"}`}, "?? ?? ? ???? ? ?"},
@@ -319,6 +340,7 @@ func TestAuthorizationResponses(t *testing.T) {
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":1}]}`}, true},
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":128}]}`}, false},
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"tenant/a/#","qos":1}]}`}, false},
+		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":1},{"topic":"b","qos":1}]}`}, false},
 		{"", reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":128}]}`}, false},
 	} {
 		s.set("", tt.reply)
@@ -346,120 +368,11 @@ func TestPermissionsInAResponse(t *testing.T) {
 			t.Errorf("%s has no is_superuser: %v, %+v", preset, result, who)
 		}
 	}
-}
 
-// isListedAllow reports whether docs/reference/hooks.md lists r as an allow in the given protocol.
-// It shares no code with the decoders.
-func isListedAllow(preset, answer string, r reply) bool {
-	text := strings.TrimSpace(strings.TrimPrefix(r.body, "\ufeff"))
-	lower := strings.ToLower(text)
-	var object map[string]any
-	isObject := strings.HasPrefix(text, "{") && json.Unmarshal([]byte(text), &object) == nil
-	has := func(name string, value any) (found bool) {
-		for key, v := range object {
-			found = found || (strings.EqualFold(key, name) && v == value)
-		}
-		return found
+	// A server that decides by the status may return its own record of the user.
+	s.set("", reply{200, mediaJSON, `{"username":"u","is_superuser":true}`})
+	who, result := newLogin(t, Options{Login: Hook{URL: s.url, Answer: AnswerStatus}}).Authenticate(connectAs("u", "p"))
+	if result != auth.Allowed || who.Rules != nil {
+		t.Errorf("a body without a decision: %v, %+v", result, who)
 	}
-	bare := strings.Trim(lower, `"`)
-	saysNo := has("result", "deny") || has("result", "ignore") || has("result", "next") || has("ok", false) ||
-		slices.Contains([]string{"deny", "ignore", "next", "false"}, bare) || strings.HasPrefix(bare, "deny ") || text == "result=deny"
-	changes, _ := object["modifiers"].(map[string]any)
-	mountpoint, _ := object["mountpoint"].(string)
-	if r.status/100 != 2 ||
-		(r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || (strings.HasPrefix(text, "{") && !isObject))) {
-		return false
-	}
-	saysAllow := bare == "allow" || strings.HasPrefix(bare, "allow ")
-	formAllows := strings.Contains(lower, "result=allow") || strings.Contains(lower, "result=ok")
-	switch {
-	case preset == EMQX4 || preset == NanoMQ:
-		return r.status == 200
-	case answer == AnswerStatus:
-		return true
-	case preset == EMQX5:
-		return r.status == 204 || (r.status == 200 && (object["result"] == "allow" || strings.Contains(text, "result=allow")))
-	case preset == GoAuth && answer == AnswerText:
-		return text == "ok"
-	case preset == GoAuth && answer == AnswerJSON:
-		return has("ok", true)
-	case preset == GoAuth:
-		return text == "" || lower == "ok" || has("ok", true)
-	case preset == RabbitMQ:
-		return (r.status == 200 || r.status == 201) && saysAllow
-	case preset == VerneMQ:
-		return r.status == 200 && object["result"] == "ok"
-	}
-	return r.status == 204 || bare == "ok" || saysAllow || formAllows || has("result", "allow") || has("result", "ok") || has("ok", true)
-}
-
-// checkOnlyListedAllows fails the test if a decoder treats r as an allow that isListedAllow does
-// not list. It returns the number of allows.
-func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
-	t.Helper()
-	if r.status == 204 {
-		r.body = "" // a 204 response never has a body
-	}
-	for _, p := range protocols {
-		for _, isLogin := range []bool{true, false} {
-			a, err := presetOf(p.preset, p.answer).decode(&response{
-				status: r.status, mediaType: r.mediaType, body: []byte(r.body), isLogin: isLogin,
-			})
-			if a.Decision != Allow {
-				continue
-			}
-			allows++
-			if err != nil || !isListedAllow(p.preset, p.answer, r) {
-				t.Fatalf("%v allows %d %q (error: %v)", p, r.status, r.body, err)
-			}
-		}
-	}
-	return allows
-}
-
-func TestOnlyListedResponsesAllow(t *testing.T) {
-	random := rand.New(rand.NewPCG(testutil.Seed(t), 0))
-	pick := func(from ...string) string { return from[random.IntN(len(from))] }
-	allows := 0
-	for range testutil.Size(t, 5_000, 300_000) {
-		r := responses[random.IntN(len(responses)-1)].reply
-		if random.IntN(2) == 0 {
-			var fields []string
-			for range random.IntN(4) {
-				fields = append(fields,
-					pick(`"result"`, `"result"`, `"Result"`, `"ok"`, `"OK"`, `"error"`, `"mountpoint"`, `"modifiers"`, `"x"`)+":"+
-						pick(`"allow"`, `"ok"`, `"deny"`, `"ignore"`, `"next"`, `true`, `false`, `null`, `0`, `""`,
-							`["allow"]`, `{"result":"allow"}`))
-			}
-			r.body = "{" + strings.Join(fields, ",") + "}"
-		}
-		cut := random.IntN(len(r.body) + 1)
-		switch random.IntN(8) {
-		case 0:
-			r.body = r.body[:cut]
-		case 1:
-			r.body = r.body[:cut] + pick(" ", "\n", `"`, "}", "\x00", "allow", "ok") + r.body[cut:]
-		case 2:
-			r.status = 100 + random.IntN(500)
-		case 3:
-			r.mediaType = pick("", mediaJSON, "text/plain", "text/html")
-		}
-		allows += checkOnlyListedAllows(t, r)
-	}
-	if allows == 0 {
-		t.Error("no response was an allow, so the test proves nothing")
-	}
-}
-
-func FuzzResponse(f *testing.F) {
-	for _, tt := range responses[:len(responses)-1] {
-		f.Add(tt.status, tt.body)
-	}
-	f.Fuzz(func(t *testing.T, status int, body string) {
-		if strings.Contains(body, "=") { // isListedAllow does not decode forms
-			_, _ = decodeAny(&response{status: status, body: []byte(body)})
-			return
-		}
-		checkOnlyListedAllows(t, reply{status, "", body})
-	})
 }

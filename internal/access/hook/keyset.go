@@ -31,6 +31,8 @@ type KeySetOptions struct {
 	TLS     *tls.Config // from TLS.Load; may be nil
 	// Removed is called when a key has been removed from the set.
 	Removed func()
+	// Dial, if set, replaces the TCP dialer.
+	Dial dialFunc
 }
 
 // KeySet is the JSON Web Key Set at a URL. It is fetched periodically, and whenever a token names
@@ -54,7 +56,7 @@ type KeySet struct {
 // NewKeySet starts fetching the keys in the background. Close stops it.
 func NewKeySet(o KeySetOptions) *KeySet {
 	k := &KeySet{
-		opts: o, http: newHTTP(1, nil, o.TLS), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
+		opts: o, http: newHTTP(1, o.Dial, o.TLS), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), pending: make(chan struct{}),
 	}
 	k.http.Timeout = keysTimeout
