@@ -33,8 +33,14 @@ func (a advisor) forError(err error) string {
 	if hint := a.files.Advice(err); hint != "" {
 		return hint
 	}
+
 	_, unknownHost := errors.AsType[*net.DNSError](err)
 	op, isOp := errors.AsType[*net.OpError](err)
+	dialFailed := isOp && op.Op == "dial"
+	gotTLSAlert := strings.Contains(err.Error(), `malformed HTTP response "\x15\x03`)
+
+	// The order matters, because a wait for a turn can time out too, and a failed DNS lookup is
+	// also a failed dial.
 	switch {
 	case errors.Is(err, errBusy):
 		return "raise httpMaxConnections, or make the server respond faster"
@@ -42,9 +48,9 @@ func (a advisor) forError(err error) string {
 		return "correct the host name in " + a.urlKey + ", or this machine's DNS settings"
 	case errors.Is(err, http.ErrSchemeMismatch), strings.Contains(err.Error(), "does not look like a TLS handshake"):
 		return "the server does not use TLS on this port: begin " + a.urlKey + " with http://, or correct the port"
-	case strings.Contains(err.Error(), `malformed HTTP response "\x15\x03`):
+	case gotTLSAlert:
 		return a.needsTLS()
-	case isOp && op.Op == "dial":
+	case dialFailed:
 		return "start the server, or correct the host and port in " + a.urlKey
 	case errors.Is(err, context.DeadlineExceeded) && a.timeoutKey != "":
 		return "the server did not respond in time: raise " + a.timeoutKey + " if it is slow, or check that it is reachable"
@@ -61,8 +67,7 @@ func (a advisor) forStatus(r *response, method string) string {
 	switch {
 	case r.status/100 == 3:
 		return "redirects are not followed: set " + a.urlKey + " to the URL that the server redirects to"
-	// the wording of nginx, Go and Apache
-	case r.status == http.StatusBadRequest && (bytes.Contains(r.body, []byte("HTTPS")) || bytes.Contains(r.body, []byte("SSL-enabled"))):
+	case r.status == http.StatusBadRequest && mentionsTLS(r.body):
 		return a.needsTLS()
 	case r.status == http.StatusNotFound:
 		return "if the server does not mean 404 as a refusal, correct the path in " + a.urlKey
@@ -78,15 +83,21 @@ func (a advisor) forStatus(r *response, method string) string {
 	return ""
 }
 
+// mentionsTLS recognizes the pages with which nginx, Go and Apache reject plain HTTP on a TLS port.
+func mentionsTLS(page []byte) bool {
+	return bytes.Contains(page, []byte("HTTPS")) || bytes.Contains(page, []byte("SSL-enabled"))
+}
+
 // otherMethod returns the method to try next. allow is the server's Allow header.
 func otherMethod(refused, allow string) (other string) {
 	for _, m := range []string{http.MethodPost, http.MethodGet, http.MethodPut} {
-		if m != refused && strings.Contains(allow, m) {
+		if m == refused { // a proxy may list a method that the server behind it refuses
+			continue
+		}
+		if strings.Contains(allow, m) {
 			return m
 		}
-		if m != refused {
-			other = cmp.Or(other, m)
-		}
+		other = cmp.Or(other, m)
 	}
 	return other
 }
@@ -95,15 +106,18 @@ func otherMethod(refused, allow string) (other string) {
 // decision.
 func (a advisor) explain(e *endpoint, r *response, answer Answer, err error) (Answer, error) {
 	hint := a.forStatus(r, e.method)
-	switch {
-	case err != nil && r.status/100 == 2:
-		return answer, withHint(err, "set httpPreset to the broker that the server was written for; see docs/reference/hooks.md")
-	case err != nil:
+	if err != nil {
+		if r.status/100 == 2 { // the server works, but was not understood
+			hint = "set httpPreset to the broker that the server was written for; see docs/reference/hooks.md"
+		}
 		return answer, withHint(err, hint)
-	case answer.Decision == Allow, answer.Reason != nil, hint == "":
-	// A routine denial must not cause a warning. A refused CONNECT is logged in any case.
-	case r.status == http.StatusNotFound && !e.isLogin && !e.deniesInBody:
-	default:
+	}
+
+	// Some servers deny a topic with 404, and a reason would turn each such denial into a warning.
+	// A refused CONNECT is logged in any case.
+	isRoutineDenial := r.status == http.StatusNotFound && !e.isLogin && !e.deniesInBody
+	lacksReason := answer.Decision != Allow && answer.Reason == nil
+	if lacksReason && hint != "" && !isRoutineDenial {
 		answer.Reason = withHint(r.statusError(), hint)
 	}
 	return answer, nil

@@ -18,7 +18,7 @@ const defaultMaxCached = 100_000
 type cache struct {
 	ttl    time.Duration // 0 disables the cache
 	limit  int
-	secret [sha256.Size]byte
+	secret [sha256.Size]byte // random, so that the keys of likely passwords cannot be precomputed
 
 	mu      sync.Mutex
 	answers map[cacheKey]Answer
@@ -60,19 +60,23 @@ func (c *cache) put(k cacheKey, a Answer) Answer {
 	if c.ttl == 0 {
 		return a
 	}
+
 	now := time.Now()
 	a.Until = now.Add(c.ttl)
-	if !a.Expires.IsZero() && a.Expires.Before(a.Until) {
+	expiresSooner := !a.Expires.IsZero() && a.Expires.Before(a.Until)
+	if expiresSooner {
 		a.Until = a.Expires
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// Most requests are never repeated if clients or topics keep changing, so get does not see
-	// their answers expire.
+	// their answers expire. A sweep visits every entry under the lock, so it has to be rare.
 	if now.Sub(c.swept) >= max(c.ttl, time.Second) {
 		c.swept = now
 		maps.DeleteFunc(c.answers, func(_ cacheKey, a Answer) bool { return !now.Before(a.Until) })
 	}
+
 	if len(c.answers) >= c.limit {
 		c.evictLocked(now)
 	}
@@ -93,7 +97,7 @@ func (c *cache) clear() {
 }
 
 // evictLocked removes one entry. It samples only a few entries, so that its cost does not depend on
-// the size of the cache.
+// the size of the cache. It prefers an expired entry, whose removal causes no additional request.
 func (c *cache) evictLocked(now time.Time) {
 	sampled := 0
 	for k, a := range c.answers {

@@ -95,7 +95,7 @@ type call struct {
 }
 
 // ask returns the server's answer, from the cache if possible. An error means that no answer is
-// available, and must never be treated as permission.
+// available, and comes with the zero Answer, which denies.
 func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	req, err := q.endpoint.fill(q.values)
 	if err != nil {
@@ -105,6 +105,7 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	if a, ok := c.cache.get(key); ok && !q.fresh {
 		return a, nil
 	}
+
 	var a Answer
 	resp, err := c.send(ctx, q, req)
 	advisor := c.advisor
@@ -122,12 +123,18 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, err)
 	}
 	[...]*atomic.Int64{Deny: &c.stats.Denied, Allow: &c.stats.Allowed, Ignore: &c.stats.Ignored}[a.Decision].Add(1)
+
+	// Only a login uses the fields, so the other answers are small enough for the cache.
 	if !q.endpoint.isLogin {
 		a.Fields = nil
 	}
-	if (a.Decision == Allow || c.cacheDenial) && (!q.endpoint.isLogin || len(resp.body) <= maxCachedResponse) {
+	isCacheable := a.Decision == Allow || c.cacheDenial
+	isTooLarge := q.endpoint.isLogin && len(resp.body) > maxCachedResponse
+	if isCacheable && !isTooLarge {
 		return c.cache.put(key, a), nil
 	}
+
+	// Otherwise, a client that a recheck has disconnected could reconnect with the older answer.
 	c.cache.remove(key)
 	return a, nil
 }
@@ -148,9 +155,11 @@ func (c *client) send(ctx context.Context, q call, req request) (*response, erro
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	resp, err := c.roundTrip(ctx, q, req)
-	if err == nil && (resp.status < http.StatusBadGateway || resp.status > http.StatusGatewayTimeout) {
+	mayBeRestarting := err != nil || (resp.status >= http.StatusBadGateway && resp.status <= http.StatusGatewayTimeout)
+	if !mayBeRestarting {
 		return resp, nil
 	}
+
 	if !syncutil.Sleep(ctx, retryDelay) {
 		return resp, err
 	}
@@ -189,15 +198,17 @@ func (c *client) roundTrip(ctx context.Context, q call, req request) (*response,
 	if err != nil {
 		return nil, err
 	}
+
 	for i, h := range q.endpoint.headers {
 		r.Header.Set(h.name, req.headers[i])
 	}
-	r.Host = cmp.Or(r.Header.Get("Host"), r.Host)
+	r.Host = cmp.Or(r.Header.Get("Host"), r.Host) // net/http ignores a Host among the headers
 	// A nil Idempotency-Key lets net/http retry a POST whose keep-alive connection was closed. The
 	// header is not sent.
 	if r.Header.Get("Idempotency-Key") == "" {
 		r.Header["Idempotency-Key"] = nil
 	}
+
 	resp, err := fetch(c.http, r)
 	if err == nil {
 		resp.isLogin, resp.asked = q.endpoint.isLogin, q.values

@@ -57,8 +57,10 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 		key: s.key, method: o.Method, base: base, decode: decode, isJSON: strings.HasPrefix(strings.TrimSpace(body), "{"),
 		deniesInBody: o.Preset == RabbitMQ || o.Preset == VerneMQ || o.Preset == EMQX5,
 	}
+
 	// With GET, the fields go into the query. Only mosquitto-go-auth sends a JSON body with GET.
-	if e.method == http.MethodGet && body != "" && (o.Preset != GoAuth || !e.isJSON) {
+	keepsBody := o.Preset == GoAuth && e.isJSON
+	if e.method == http.MethodGet && body != "" && !keepsBody {
 		form, err := asForm(body, e.isJSON)
 		if err != nil {
 			return nil, err
@@ -71,6 +73,7 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 			e.method = http.MethodGet
 		}
 	}
+
 	var err error
 	e.query, err = parseTemplate(query, s.names)
 	if err != nil {
@@ -111,9 +114,11 @@ func (e *endpoint) parseHeaders(s endpointSpec) error {
 	case e.body != nil:
 		all = append(all, "Content-Type: "+mediaForm)
 	}
+
 	for i, h := range slices.Concat(all, s.headers) {
 		name, text, ok := strings.Cut(h, ":")
 		name, text = strings.TrimSpace(name), strings.TrimSpace(text)
+		// net/http would reject every request with such a header, so report it at startup.
 		if !ok || name == "" || strings.ContainsAny(h, "\r\n") {
 			// the header may contain a secret, so the error does not quote it
 			return fmt.Errorf("header %d is malformed: want name: value", i+1-len(all))
@@ -145,6 +150,7 @@ func (e *endpoint) fill(v Values) (request, error) {
 	if e.query != nil {
 		r.url += "?" + e.query.fill(v, url.QueryEscape)
 	}
+
 	if e.isJSON {
 		for _, p := range e.body {
 			if !utf8.ValidString(v[strings.TrimSuffix(p.name, "_or_null")]) {
@@ -155,15 +161,24 @@ func (e *endpoint) fill(v Values) (request, error) {
 	} else {
 		r.body = e.body.fill(v, url.QueryEscape)
 	}
+
 	for _, h := range e.headers {
 		for _, p := range h.value {
-			if value := v[p.name]; strings.ContainsFunc(value, unicode.IsControl) || strings.TrimSpace(value) != value {
+			if !fitsInHeader(v[p.name]) {
 				return r, fmt.Errorf("${%s} has characters that a header cannot carry", p.name)
 			}
 		}
 		r.headers = append(r.headers, h.value.fill(v, func(s string) string { return s }))
 	}
 	return r, nil
+}
+
+// fitsInHeader reports whether a value in a header reaches the server unchanged.
+func fitsInHeader(value string) bool {
+	// HTTP strips the white space around a header's value, so the server would authenticate "admin"
+	// for a client that then connects as "admin ".
+	wouldBeTrimmed := strings.TrimSpace(value) != value
+	return !wouldBeTrimmed && !strings.ContainsFunc(value, unicode.IsControl)
 }
 
 // uses reports whether the request contains a placeholder whose name begins with prefix.

@@ -40,15 +40,17 @@ func (l *fairLimiter) acquire(ctx context.Context, name string) (*group, error) 
 		g = &group{name: name}
 		l.groups[name] = g
 	}
-	if g.turn == nil && g.inFlight < l.free {
+	hasWaiters := g.turn != nil
+	if !hasWaiters && g.inFlight < l.free {
 		g.inFlight++
 		l.free--
 		l.mu.Unlock()
 		return g, nil
 	}
+
 	granted := make(chan struct{})
 	waiter := g.waiters.PushBack(granted)
-	if g.turn == nil {
+	if !hasWaiters {
 		g.turn = l.waiting.PushBack(g)
 	}
 	l.mu.Unlock()
@@ -58,10 +60,11 @@ func (l *fairLimiter) acquire(ctx context.Context, name string) (*group, error) 
 		return g, nil
 	case <-ctx.Done():
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
-	case <-granted:
+	case <-granted: // just as ctx ended; the caller will not release this slot
 		l.releaseLocked(g)
 	default:
 		g.waiters.Remove(waiter)
@@ -80,6 +83,7 @@ func (l *fairLimiter) releaseLocked(g *group) {
 	g.inFlight--
 	l.free++
 	l.removeIdleLocked(g)
+
 	// Only groups with requests in flight are skipped, so the loop is bounded by the slots.
 	for turn := l.waiting.Front(); turn != nil && l.free > 0; {
 		next := turn.Value.(*group)
@@ -87,11 +91,15 @@ func (l *fairLimiter) releaseLocked(g *group) {
 			turn = turn.Next()
 			continue
 		}
+
 		next.inFlight++
 		l.free--
 		close(next.waiters.Remove(next.waiters.Front()).(chan struct{}))
-		l.waiting.MoveToBack(turn)
+		l.waiting.MoveToBack(turn) // or a group with many waiters would take every slot that is freed
 		l.removeIdleLocked(next)
+
+		// One release can start two requests: one of another group, and one of g, which now has
+		// fewer in flight. The list has changed, so the search starts over.
 		turn = l.waiting.Front()
 	}
 }

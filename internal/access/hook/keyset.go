@@ -66,7 +66,7 @@ func NewKeySet(o KeySetOptions) *KeySet {
 	return k
 }
 
-// Close stops fetching.
+// Close stops fetching. Removed is not called after Close has returned.
 func (k *KeySet) Close() {
 	k.stop()
 	<-k.done
@@ -75,11 +75,15 @@ func (k *KeySet) Close() {
 // Keys implements auth.KeySource. If the key is unknown and the last fetch has failed, it returns
 // an error, because the token may well be valid.
 func (k *KeySet) Keys(id string) (*auth.Keys, error) {
+	// Even an empty set has the ID "", but a token without a key ID must wait for the keys too.
 	if keys, _ := k.keys.Keys(id); keys.Len() > 0 && keys.Has(id) {
 		return keys, nil
 	}
+
+	// A request during a fetch would start the next fetch right after it, without the pause.
 	k.mu.Lock()
-	if k.pending == nil && time.Since(k.fetched) >= keysPause {
+	isFetching := k.pending != nil
+	if !isFetching && time.Since(k.fetched) >= keysPause {
 		k.requestLocked()
 	}
 	pending := k.pending
@@ -90,6 +94,7 @@ func (k *KeySet) Keys(id string) (*auth.Keys, error) {
 		case <-k.done:
 		}
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.err != nil {

@@ -78,6 +78,7 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 			return auth.Identity{Err: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
 		}
 	}
+
 	q := call{values: clientValues(&l.opts, r), group: addressGroup(r), connect: waitingConnect(r)}
 	q.values["password"], q.values["clean_session"] = string(r.Password), strconv.FormatBool(r.CleanStart)
 	q.values["password_or_null"] = quoteOrNull(q.values["password"], r.HasPassword)
@@ -91,17 +92,20 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	case a.Decision == Deny:
 		return auth.Identity{Err: a.Reason}, auth.HookDenied
 	}
+
 	who, where := auth.Identity{Principal: r.Username, Expires: a.Expires, Tags: a.Tags}, "HTTP login of "+r.Username
 	who.Rules, err = auth.ParseRules(a.Fields, r, where)
 	if err != nil {
 		return auth.Identity{Err: err}, auth.HookUnavailable
 	}
+
 	// If the superuser request fails, the client is told to try again. If it were connected with
 	// fewer rights instead, an MQTT 3 client's messages would be dropped silently.
 	isSuperuser, err := l.askSuperuser(context.Background(), q)
 	if err != nil {
 		return auth.Undecided(err)
 	}
+
 	q.connect = nil // a recheck outlives the CONNECT
 	switch {
 	case l.opts.Recheck > 0:
@@ -109,6 +113,9 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	case isSuperuser:
 		who.Recheck = l.recheckSuperuser(q)
 	}
+
+	// This must follow recheckAll, which remembers who.Rules as the rules from httpLoginUrl. If it
+	// saw the superuser's rules, every recheck would find a change and disconnect the client.
 	if isSuperuser {
 		who.Rules = auth.SuperuserRules("httpSuperuserUrl")
 	}
@@ -122,6 +129,7 @@ func (l *Login) askUser(ctx context.Context, q call) (Answer, error) {
 	if err != nil || a.Decision != Allow || l.vhost == nil {
 		return a, err
 	}
+
 	q.endpoint, q.values["tags"] = l.vhost, a.Tags
 	if vhost, err := l.ask(ctx, q); err != nil || vhost.Decision != Allow {
 		return Answer{Reason: cmp.Or(vhost.Reason, errors.New("httpVhostUrl denies access to the virtual host"))}, err
@@ -159,10 +167,21 @@ func (l *Login) recheckAll(q call, r *auth.Request, who *auth.Identity, wasSuper
 		if err != nil || a.Decision != Allow {
 			return false, err
 		}
-		now, bad := auth.ParseRules(a.Fields, client, where)
-		if bad != nil || !slices.Equal(now, rules) || (now == nil) != (rules == nil) || a.Tags != tags {
+
+		now, err := auth.ParseRules(a.Fields, client, where)
+		if err != nil {
+			// The server may have added a restriction that this broker cannot enforce, and an error
+			// would keep the client connected.
 			return false, nil
 		}
+
+		// An empty list differs from no list, because it denies all topics without an ACL file.
+		sameRules := slices.Equal(now, rules) && (now == nil) == (rules == nil)
+		// The authorization server decides by the tags from the login, so they must not go stale.
+		if !sameRules || a.Tags != tags {
+			return false, nil
+		}
+
 		if !wasSuperuser {
 			return true, nil
 		}

@@ -77,9 +77,10 @@ var toRoutingKey = strings.NewReplacer("/", ".", "+", "*")
 func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest) (auth.AuthzResult, error) {
 	v := clientValues(&p.opts, question.Client)
 	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username, connect: waitingConnect(question.Client)}
-	if question.Client.Username == "" {
+	if question.Client.Username == "" { // or one slow anonymous client would delay all the others
 		q.group = addressGroup(question.Client)
 	}
+
 	v["action"], v["access"], v["acc"], v["permission"] = "publish", "2", "2", "write"
 	if question.Action == acl.Read {
 		q.endpoint = p.subscribe
@@ -90,7 +91,8 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 	}
 	v["topic"], v["routing_key"] = question.Topic, toRoutingKey.Replace(question.Topic)
 	v["share_group"] = question.Group
-	if p.wholeFilter && question.Action == acl.Read && !question.Delivery {
+	isSubscription := question.Action == acl.Read && !question.Delivery
+	if p.wholeFilter && isSubscription {
 		v["topic"] = topic.JoinShare(question.Group, question.Topic)
 	}
 	v["qos"], v["retain"] = strconv.Itoa(int(question.QoS)), strconv.FormatBool(question.Retain)
@@ -115,6 +117,7 @@ func (p *Permissions) askResources(ctx context.Context, q call, question *auth.A
 		queue := "mqtt-subscription-" + question.Client.ClientID + "qos" + strconv.Itoa(int(min(question.QoS, 1)))
 		needed = append(needed, access{"queue", queue, "configure"}, access{"queue", queue, "write"}, access{"queue", queue, "read"})
 	}
+
 	q.endpoint = p.resource
 	for _, n := range needed {
 		q.values["resource"], q.values["name"], q.values["permission"] = n.resource, n.name, n.permission
@@ -122,6 +125,7 @@ func (p *Permissions) askResources(ctx context.Context, q call, question *auth.A
 		if err != nil || a.Decision != Allow {
 			return a, err
 		}
+		// All topics share these answers, so they may have been cached long before the topic's.
 		if a.Until.Before(allowed.Until) {
 			allowed.Until = a.Until
 		}

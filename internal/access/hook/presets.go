@@ -111,6 +111,8 @@ func decodeStatus(r *response) (Answer, error) {
 		return r.refusal()
 	}
 	b := r.read()
+	// A body without a decision may be the server's own record of the user, in which is_superuser
+	// is not about MQTT.
 	if b.meaning == silent {
 		b.meaning, b.authoritative = allows, false
 	}
@@ -136,13 +138,18 @@ func decodeEMQX5(r *response) (Answer, error) {
 		return Answer{Decision: Allow}, nil
 	case r.status != http.StatusOK:
 		a, err := r.refusal()
-		if err == nil && r.isLogin && r.status/100 == 4 && r.status != http.StatusUnauthorized && r.status != http.StatusForbidden {
+		// A server may answer 404 for a user that the next authentication method knows. A topic is
+		// denied instead, because ignoring the response would let the ACL file allow it.
+		isClientError := err == nil && r.status/100 == 4
+		isExplicitDenial := r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
+		if r.isLogin && isClientError && !isExplicitDenial {
 			a = Answer{Decision: Ignore}
 		}
 		return a, err
 	case r.mediaType != "" && r.mediaType != mediaJSON && r.mediaType != mediaForm:
 		return Answer{}, errors.New("the response is neither JSON nor a form")
 	}
+
 	b := r.read()
 	return b.answerIf(b.fields["result"] == "allow")
 }
@@ -179,18 +186,32 @@ func goAuthDecoder(mode string) decoder {
 		if r.status/100 != 2 {
 			return r.refusal()
 		}
+
 		b := r.read()
 		b.authoritative = false
-		saysText, saysJSON := strings.EqualFold(b.text, "ok"), b.isJSON() && b.field("ok") == true
-		switch {
-		case mode == AnswerStatus && b.meaning == silent, mode == "" && b.text == "":
-			b.meaning = allows
-		case mode == AnswerStatus:
-		case mode == AnswerText && b.text != "ok", mode == AnswerJSON && !saysJSON, mode == "" && !saysText && !saysJSON:
+		if !b.fitsGoAuthMode(mode) {
 			return Answer{Reason: b.goAuthHint(mode)}, nil
+		}
+
+		// The body can still contradict the status, or ask for an unsupported feature.
+		if b.meaning == silent {
+			b.meaning = allows
 		}
 		return b.answer()
 	}
+}
+
+// fitsGoAuthMode reports whether the body has the form that an allow has in the given mode.
+func (b *body) fitsGoAuthMode(mode string) bool {
+	switch mode {
+	case AnswerStatus:
+		return true
+	case AnswerText:
+		return b.text == "ok"
+	case AnswerJSON:
+		return b.field("ok") == true
+	}
+	return b.text == "" || strings.EqualFold(b.text, "ok") || b.field("ok") == true
 }
 
 // goAuthHint explains a refusal that may come from a server in status mode.

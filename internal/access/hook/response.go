@@ -57,10 +57,13 @@ func (r *response) statusError() error {
 // refusal decodes an HTTP status code that does not grant access. The result is a denial, except
 // that a server-side problem or a redirect is an error.
 func (r *response) refusal() (Answer, error) {
+	// These come from an overloaded server. As denials, they would be cached, and would disconnect
+	// clients during a recheck.
+	isTemporary := r.status == http.StatusRequestTimeout || r.status == http.StatusTooManyRequests
 	switch {
 	case r.status/100 == 2:
 		return Answer{Reason: r.statusError()}, nil
-	case r.status/100 == 4 && r.status != http.StatusRequestTimeout && r.status != http.StatusTooManyRequests:
+	case r.status/100 == 4 && !isTemporary:
 		return Answer{}, nil
 	}
 	return Answer{}, r.statusError()
@@ -106,16 +109,21 @@ func (b *body) field(name string) any {
 
 func (r *response) read() *body {
 	b := &body{text: strings.TrimSpace(strings.TrimPrefix(string(r.body), "\ufeff")), asked: r.asked, authoritative: true}
+	// Servers often declare the wrong media type. If a form were read as text or text as a form,
+	// its denial would go unnoticed, and the status could allow the request.
+	isForm := strings.HasPrefix(b.text, "result=") || (r.mediaType == mediaForm && strings.Contains(b.text, "="))
+
 	var ok bool
 	switch {
 	case b.isJSON():
 		b.fields, ok = parseObject(b.text)
-	case strings.HasPrefix(b.text, "result=") || (r.mediaType == mediaForm && strings.Contains(b.text, "=")):
+	case isForm:
 		b.fields, ok = parseForm(b.text)
 	default:
 		b.meaning = meaningOfText(b.text)
 		return b
 	}
+
 	b.meaning = garbled
 	if ok {
 		b.meaning = meaningOfFields(b.fields)
@@ -199,13 +207,16 @@ func meaningOfFields(fields map[string]any) (m meaning) {
 				m = garbled
 			}
 		case "allow", "allowed", "success", "authenticated", "authorized":
-			if value == false || value == "false" {
+			if value == false || value == "false" { // a form has only strings
 				m = max(m, denies)
 			}
 		case "error":
-			hasError = hasError || (!isEmpty(value) && value != false && value != json.Number("0"))
+			// Many servers send this field in every response, with a zero value for success.
+			isZero := isEmpty(value) || value == false || value == json.Number("0")
+			hasError = hasError || !isZero
 		}
 	}
+
 	if m == silent && hasError {
 		return denies
 	}
@@ -287,7 +298,11 @@ func (b *body) checkSupported() error {
 	if attrs, _ := b.fields["client_attrs"].(map[string]any); !isEmpty(attrs["tns"]) {
 		return errors.New("the response sets the namespace client_attrs.tns, which is not supported")
 	}
-	if topics := b.fields["topics"]; b.asked["action"] == "subscribe" && !isEmpty(topics) && !b.grantsAsAsked(topics) {
+
+	// Only in the response to a subscription is this field VerneMQ's list of rewritten filters.
+	topics := b.fields["topics"]
+	listsFilters := b.asked["action"] == "subscribe" && !isEmpty(topics)
+	if listsFilters && !b.grantsAsAsked(topics) {
 		return errors.New("the response rejects or changes the subscription in topics; changes are not supported")
 	}
 	return nil

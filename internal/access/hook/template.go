@@ -97,6 +97,8 @@ func (t template) isValidJSON() bool {
 		sample[name] = "0"
 	}
 	sample["username_or_null"], sample["password_or_null"] = `"a"`, `"a"`
+
+	// A letter is valid only inside a string. An empty sample would let [${username}] pass.
 	for _, p := range t {
 		if p.name != "" && sample[p.name] == "" {
 			sample[p.name] = "a"

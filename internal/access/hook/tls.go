@@ -29,6 +29,6 @@ func (t *TLS) Load() (*tls.Config, error) {
 		return c, nil
 	}
 	files.PresentLatest(c)
-	_, err = files.KeyPair()
+	_, err = files.KeyPair() // or a wrong file would be noticed only at the first request
 	return c, err
 }
