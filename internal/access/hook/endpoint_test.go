@@ -27,15 +27,13 @@ func TestUserNameInAHeaderIsNeverAltered(t *testing.T) {
 }
 
 func TestConfiguredHeaders(t *testing.T) {
-	requests := make(chan *http.Request, 1)
+	requests := make(chan *http.Request, 2) // a retry must not block the server
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		requests <- r
 		w.WriteHeader(http.StatusNoContent)
 	})
 	headers := []string{"Host: auth.example", " X-Api-Key : a:b ", "user-agent: fleet", "Idempotency-Key: ${clientid}"}
-	if who, result := newLogin(t, Options{Login: Hook{URL: url, Headers: headers}}).Authenticate(connectAs("u", "p")); result != auth.Allowed {
-		t.Fatalf("%v, %v", result, who.Err)
-	}
+	mustLogIn(t, Options{Login: Hook{URL: url, Headers: headers}}, connectAs("u", "p"))
 
 	r := <-requests
 	got := slices.Concat([]string{r.Host}, r.Header["X-Api-Key"], r.Header["User-Agent"], r.Header["Idempotency-Key"])

@@ -95,7 +95,7 @@ func (l *fairLimiter) releaseLocked(g *group) {
 		next.inFlight++
 		l.free--
 		close(next.waiters.Remove(next.waiters.Front()).(chan struct{}))
-		l.waiting.MoveToBack(turn) // or a group with many waiters would take every slot that is freed
+		l.waiting.MoveToBack(turn) // or a group with many waiters would take every freed slot
 		l.removeIdleLocked(next)
 
 		// One release can start two requests: one of another group, and one of g, which now has
