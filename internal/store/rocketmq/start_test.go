@@ -1,8 +1,12 @@
 package rocketmq
 
 import (
+	"cmp"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/logical"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -18,7 +22,7 @@ type testStore struct {
 // options.
 func startStore(t testing.TB, f *testkit.FakeCluster, o Options) *testStore {
 	t.Helper()
-	o.Client, o.Logger, o.Dir = f.Connect(t), testkit.Logger(), t.TempDir()
+	o.Client, o.Logger, o.Dir = f.Connect(t), cmp.Or(o.Logger, testkit.Logger()), cmp.Or(o.Dir, t.TempDir())
 	s, err := Open(o)
 	testutil.Must(t, err)
 	t.Cleanup(func() {
@@ -54,4 +58,40 @@ func (s *testStore) queue(t testing.TB, topic string) *logical.Log {
 		t.Fatal(err)
 	}
 	return s.logs.LogOf(q)
+}
+
+// startSingleQueues starts brokers that each have one queue of the topic "t".
+func startSingleQueues(t *testing.T, brokers int) *testkit.FakeCluster {
+	f := testkit.StartFakeCluster(t, brokers, "t")
+	f.Topics["t"] = 1
+	return f
+}
+
+// busyWhile returns a Plan that stores messages, except while isBusy returns true.
+func busyWhile(isBusy func() bool) func(int, []testkit.Sent) testkit.Reply {
+	return func(int, []testkit.Sent) testkit.Reply {
+		if isBusy() {
+			return testkit.Reply{Code: remoting.CodeSystemBusy, Remark: "busy"}
+		}
+		return testkit.Reply{Append: true}
+	}
+}
+
+func originOf(client string) uint64 { return xxhash.Sum64String(client) }
+
+// messageOf returns a message that a client has published.
+func messageOf(client, topic, payload string, qos byte) *store.Message {
+	return &store.Message{Topic: topic, Payload: []byte(payload), QoS: qos, Origin: originOf(client)}
+}
+
+func (s *testStore) appendAndWait(t *testing.T, m *store.Message) testkit.Result {
+	t.Helper()
+	done := testkit.NewResults(t)
+	s.Append(m, done, 0)
+	return done.Wait(1)[0]
+}
+
+func (s *testStore) awaitNothingPending(t *testing.T) {
+	t.Helper()
+	testutil.Eventually(t, "all bytes are released", func() bool { return s.producer.PendingBytes() == 0 })
 }

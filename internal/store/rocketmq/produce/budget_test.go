@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -52,4 +53,68 @@ func TestBudget(t *testing.T) {
 		<-b.idle
 		wg.Wait()
 	})
+}
+
+// A small request does not overtake a large one that is waiting.
+func TestBudgetServesInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Budget
+		b.Init(100, func() {})
+		testutil.Must(t, b.Acquire(50))
+		served := make(chan error, 2)
+		for _, n := range []int64{90, 20} {
+			go func() { served <- b.Acquire(n) }()
+			testutil.WhenIdle(t, "the request waits", func() bool { return len(served) == 0 })
+		}
+
+		for _, n := range []int64{50, 90} {
+			b.Release(n)
+			testutil.Must(t, testutil.Receive(t, served))
+		}
+	})
+}
+
+// Bytes that are released just before a request begins to wait wake nobody.
+func TestBudgetNoticesAConcurrentRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Budget
+		announced := false
+		b.Init(100, func() {
+			announced = true
+			b.Release(100)
+		})
+		testutil.Must(t, b.Acquire(100))
+
+		served := make(chan error, 1)
+		go func() { served <- b.Acquire(1) }()
+		testutil.Must(t, testutil.Receive(t, served))
+		if !announced {
+			t.Error("the request did not announce its wait")
+		}
+	})
+}
+
+// A budget that happens to be unused is not idle, because Close would then not wait for the
+// messages that follow.
+func TestBudgetIsIdleOnlyAfterClose(t *testing.T) {
+	var b Budget
+	b.Init(100, func() {})
+	testutil.Must(t, b.Acquire(1))
+	b.Release(1)
+	select {
+	case <-b.idle:
+		t.Fatal("the open budget is idle")
+	default:
+	}
+
+	b.close()
+	b.Release(0) // a batch whose messages have all moved
+	if err := b.Acquire(1); !errors.Is(err, store.ErrClosed) {
+		t.Errorf("a request after close returned %v", err)
+	}
+	select {
+	case <-b.idle:
+	default:
+		t.Error("the closed and unused budget is not idle")
+	}
 }
