@@ -1,11 +1,14 @@
 package rocketmq
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -42,5 +45,52 @@ func TestAfterDelivery(t *testing.T) {
 		}
 		f.Brokers[0].Server.Restart()
 		testutil.Eventually(t, "AfterDelivery succeeds again", succeeds)
+	})
+}
+
+// AfterDelivery waits for a slow tailer, for a queue that was added, and for a message that its
+// broker has acknowledged but does not list yet. It gives up on a tailer that makes no progress.
+func TestAfterDeliveryWaitsForLateMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 1)
+		b := f.Brokers[0]
+		b.Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Delay: time.Millisecond} }
+		s, sink, release := startStore(t, f, Options{}), &checkingSink{t: t}, make(chan struct{})
+		s.Start(store.Events{Records: func(recs []store.Record) {
+			sink.take(recs)
+			if string(recs[0].Payload) == "stuck" {
+				testutil.Hold(t, release)
+			}
+		}})
+		s.watch(t, "t/#")
+		expect := func(wantErr error, want string) {
+			t.Helper()
+			result := make(chan error, 1)
+			s.AfterDelivery([]string{"t/#"}, func(err error) { result <- err })
+			if err := testutil.Receive(t, result); !errors.Is(err, wantErr) || sink.delivered() != want {
+				t.Fatalf("AfterDelivery returned %v with %q delivered, want %v and %q", err, sink.delivered(), wantErr, want)
+			}
+		}
+
+		testutil.Must(t, publishAndWait(t, s, "t/a").Err)
+		time.AfterFunc(500*time.Millisecond, func() { write(b, "t/0", fromNode("t/a", "0")) })
+		expect(nil, "0")
+
+		// The messages take longer than the timeout together, but not each.
+		f.SlowDownReaders("t", cluster.QueryTimeout/3)
+		write(b, "t/0", fromNode("t/a", "1"), fromNode("t/a", "2"), fromNode("t/a", "3"), fromNode("t/a", "4"), fromNode("t/a", "5"))
+		expect(nil, "0 1 2 3 4 5")
+		f.SlowDownReaders("t", 0)
+
+		setQueues(f, "t", 2)
+		write(b, "t/1", fromNode("t/a", "6"))
+		_, err := s.cluster.FetchTopic(t.Context(), "t")
+		testutil.Must(t, err)
+		expect(nil, "0 1 2 3 4 5 6")
+
+		write(b, "t/0", fromNode("t/a", "stuck"))
+		expect(store.ErrUnavailable, "0 1 2 3 4 5 6 stuck")
+		close(release)
+		expect(nil, "0 1 2 3 4 5 6 stuck")
 	})
 }

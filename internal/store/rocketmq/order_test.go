@@ -1,7 +1,11 @@
 package rocketmq
 
 import (
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -109,6 +114,122 @@ func TestOrderHoldsWhenAnotherNodeFailsOver(t *testing.T) {
 		defer h.mu.Unlock()
 		if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
 			t.Errorf("delivered %q, want %q", h.payloads, want)
+		}
+	})
+}
+
+// delayPulls makes a broker answer the pulls of queue 0 late, with all messages that it has by then.
+func delayPulls(b *testkit.FakeBroker) (delay *atomic.Int64) {
+	delay = new(atomic.Int64)
+	var delayed sync.Map
+	b.Hook = func(r *remotingtest.Request) bool {
+		if r.Code != testkit.CodePull || r.Fields["queueId"] != "0" || delay.Load() == 0 {
+			return false
+		}
+		_, isDue := delayed.LoadOrStore(r, true)
+		if !isDue {
+			time.AfterFunc(time.Duration(delay.Load()), func() { b.Handle(r) })
+		}
+		return !isDue
+	}
+	return delay
+}
+
+// writeInTurns writes one message to each of the given queues, as an application. It returns their
+// payloads, which are their offsets in the commit log, beginning with first.
+func writeInTurns(b *testkit.FakeBroker, first int64, queues ...int) (payloads string) {
+	defer b.AnswerPulls()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	var all []testkit.Sent
+	for i, queue := range queues {
+		m, key := storedAgo(0, fromApplication("t/a", fmt.Sprint(first+int64(i)))), fmt.Sprint("t/", queue)
+		m.Physical = first + int64(i)
+		b.Log[key], all = append(b.Log[key], m), append(all, m)
+	}
+	return testkit.Payloads(all)
+}
+
+// The messages of an application are delivered in the order of the commit log, even if that splits
+// the responses. The tail cache holds the same messages afterward.
+func TestInterleavedQueuesAreMerged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		b := f.Brokers[0]
+		delayPulls(b).Store(int64(50 * time.Millisecond))
+		s, sink := startReader(t, f, Options{})
+		starts := s.watch(t, "t/#")
+
+		want := writeInTurns(b, 10, 1, 0, 2, 2, 1, 0, 0, 1, 2, 1)
+		sink.expect(want)
+		want += " " + writeInTurns(b, 20, 0, 3, 1, 0, 3)
+		sink.expect(want)
+
+		b.RefusePulls()
+		var cached []string
+		for _, start := range starts {
+			got, _ := s.readPages(t, start, "t/#")
+			cached = append(cached, got...)
+		}
+		slices.Sort(cached)
+		if strings.Join(cached, " ") != want || len(s.Spread(starts[0].Queue)) != len(starts) {
+			t.Errorf("the cache has %v, and the queues %v are read together", cached, s.Spread(starts[0].Queue))
+		}
+	})
+}
+
+// A node that is far behind cannot know about a failover, so it orders each MQTT topic by store
+// time. It waits only for a limited time for a tailer that is stuck, and not for a broker that is
+// down.
+func TestLaggingTailersMergeBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 2)
+		slow, fast := f.Brokers[0], f.Brokers[1]
+		s, sink := startReader(t, f, Options{})
+		topic := topicOn(t, s, "broker-b", 0)
+		s.watch(t, "t/#")
+		nth := func(n int) testkit.Sent {
+			return storedAgo(time.Hour-time.Duration(n)*time.Second, fromNode(topic, fmt.Sprint(n)))
+		}
+		synctest.Wait()
+
+		// No poll of the slow broker wakes up.
+		writeSilently := func(all ...testkit.Sent) {
+			slow.Mu.Lock()
+			defer slow.Mu.Unlock()
+			slow.Log["t/0"] = append(slow.Log["t/0"], all...)
+		}
+		testutil.WaitUntil(time.Now().Add(2 * cluster.PollCheckDelay))
+		writeSilently(nth(1), nth(3), nth(4), nth(6))
+		write(fast, "t/0", nth(0), nth(2), nth(5))
+		sink.expect("0 1 2 3 4 5 6")
+
+		slow.RefusePulls()
+		writeSilently(nth(7))
+		write(fast, "t/0", nth(8))
+		sink.expect("0 1 2 3 4 5 6 8")
+
+		testkit.StopBroker(t, s.client, slow)
+		testutil.Eventually(t, "the broker is down", func() bool { return !s.cluster.BrokerNamed(slow.Name).MayRead() })
+		write(fast, "t/0", nth(9))
+		testutil.WhenIdle(t, "the message does not wait", func() bool { return sink.count("9") == 1 })
+	})
+}
+
+// With other writers, the queues of a broker that is down are still read together, but no other
+// queue waits for them.
+func TestSpreadOfBrokerThatIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		s, sink := startReader(t, f, Options{})
+		q := s.queue(t, topicOn(t, s, "broker-b", 0))
+		s.watch(t, "t/#")
+		sink.expect(writeInTurns(f.Brokers[0], 1, 0))
+
+		testkit.StopBroker(t, s.client, f.Brokers[1])
+		testutil.Eventually(t, "the broker is down", func() bool { return !q.Broker.MayRead() })
+		if got := s.Spread(q.Key); len(got) != 4 || !slices.Contains(got, q.Key) {
+			t.Errorf("queue %x is read together with %x", q.Key, got)
 		}
 	})
 }

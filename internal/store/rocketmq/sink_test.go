@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // checkingSink is a sink that records payloads. It fails the test if a queue's records are
@@ -61,4 +62,17 @@ func (h *checkingSink) count(what string) int {
 		}
 	}
 	return n
+}
+
+// delivered returns the payloads so far, joined by spaces.
+func (h *checkingSink) delivered() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return strings.Join(h.payloads, " ")
+}
+
+// expect waits until the sink has received exactly the given payloads.
+func (h *checkingSink) expect(want string) {
+	h.t.Helper()
+	testutil.Eventually(h.t, "the sink has received "+want, func() bool { return h.delivered() == want }, h.delivered)
 }

@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -213,5 +214,52 @@ func TestLostTruncationNote(t *testing.T) {
 		if len(recs) != 3 || recs[0].Offset <= at.Offset {
 			t.Errorf("read %+v, want all three messages at higher positions", recs)
 		}
+	})
+}
+
+// A node remembers across a restart which message it read last, so it notices a truncation that
+// happened while it was down.
+func TestTruncationWhileTheNodeIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 1)
+		b, o, now := f.Brokers[0], Options{Dir: t.TempDir()}, time.Now().UnixMilli()
+		s, sink := startReader(t, f, o)
+		at := s.watch(t, "t/#")[0]
+		b.TruncateQueue(0, "old", 5, now)
+		testutil.Eventually(t, "the old messages are delivered", func() bool { return sink.count("old") == 5 })
+		at.Offset = s.Next(at.Queue)
+		testutil.Must(t, s.Close())
+
+		b.TruncateQueue(3, "new", 4, now+1000)
+		s = startStore(t, f, o)
+		s.watch(t, "t/#")
+		if got, _ := s.readPages(t, at, "#"); len(got) != 4 {
+			t.Errorf("a session that had read the old messages gets %q", got)
+		}
+		if _, err := s.Get(store.Position{Queue: at.Queue, Offset: 4}); !errors.Is(err, store.ErrExpired) {
+			t.Errorf("Get of a lost message returned %v", err)
+		}
+	})
+}
+
+// After a truncation, the original of a resend can be stored below the last acknowledged offset.
+// The tailer also notices a truncation during which its connection has stayed up.
+func TestResendAfterTruncationIsDeliveredOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 1)
+		b := f.Brokers[0]
+		b.Plan = func(n int, _ []testkit.Sent) testkit.Reply { return testkit.Reply{Append: true, Lost: n == 3} }
+		s, sink := startReader(t, f, Options{})
+		s.watch(t, "t/#")
+		for range 3 {
+			testutil.Must(t, s.appendAndWait(t, messageOf("c", "t/a", "old", 1)).Err)
+		}
+
+		b.TruncateQueue(0, "", 0, 0)
+		testutil.Eventually(t, "the truncation is noticed", func() bool { return s.stats.Truncations.Load() == 1 })
+		for _, payload := range []string{"resent", "last"} {
+			testutil.Must(t, s.appendAndWait(t, messageOf("c", "t/a", payload, 1)).Err)
+		}
+		sink.expect("old old old resent last")
 	})
 }

@@ -82,6 +82,7 @@ type Sent struct {
 	Raw                        message.BatchEntry
 	At                         int64 // store time in Unix milliseconds
 	Born                       int64 // send time, by the clock of the sender
+	Physical                   int64 // offset in the commit log; 0 stands for At
 }
 
 // StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
@@ -259,7 +260,8 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 		}
 		get := func(name string) string { v, _ := message.Property(e.Properties, name); return string(v) }
 		batch = append(batch, Sent{
-			get(codec.PropTopic), string(e.Body), get(codec.PropUniqKey), get(codec.PropResentAfter), e, now.UnixMilli(), born,
+			Topic: get(codec.PropTopic), Payload: string(e.Body), Key: get(codec.PropUniqKey), After: get(codec.PropResentAfter),
+			Raw: e, At: now.UnixMilli(), Born: born,
 		})
 	}
 	b.Mu.Lock()

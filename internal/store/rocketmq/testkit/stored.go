@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -21,8 +22,8 @@ func (m *Sent) appendStored(dst []byte, topic string, offset int) []byte {
 	b = be.AppendUint32(b, crc32.ChecksumIEEE(e.Body)&0x7fffffff)
 	b = append(b, make([]byte, 8)...) // queue ID, flag
 	b = be.AppendUint64(b, uint64(offset))
-	b = be.AppendUint64(b, uint64(at)) // physical offset, which increases with the store time
-	b = append(b, make([]byte, 4)...)  // system flags
+	b = be.AppendUint64(b, uint64(cmp.Or(m.Physical, at)))
+	b = append(b, make([]byte, 4)...) // system flags
 	b = be.AppendUint64(b, uint64(m.Born))
 	b = append(b, make([]byte, 8)...) // born host
 	b = be.AppendUint64(b, uint64(at))
