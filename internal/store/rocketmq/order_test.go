@@ -233,3 +233,25 @@ func TestSpreadOfBrokerThatIsDown(t *testing.T) {
 		}
 	})
 }
+
+// A broker that has lost the end of its commit log reuses physical offsets. What a node knew about
+// the old ones must not let a message overtake.
+func TestOrderHoldsAfterTheCommitLogIsTruncated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		f.Topics["t"] = 2
+		b := f.Brokers[0]
+		delayPulls(b).Store(int64(50 * time.Millisecond))
+		s, sink := startReader(t, f, Options{})
+		s.watch(t, "t/#")
+		want := writeInTurns(b, 1000, 0, 1)
+		sink.expect(want)
+
+		b.LoseTail("t/", 1, time.Time{})
+		testutil.Eventually(t, "both truncations are noticed", func() bool { return s.stats.Truncations.Load() == 2 })
+		for _, first := range []int64{10, 20} {
+			want += " " + writeInTurns(b, first, 0, 1)
+			sink.expect(want)
+		}
+	})
+}

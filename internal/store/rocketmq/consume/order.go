@@ -119,6 +119,18 @@ func (o *ordering) read(in *mergeInput, next int64, held []int64) {
 	}
 }
 
+// forgetPhysicalOffsets must be called when the broker may have lost the end of its commit log. New
+// messages then reuse physical offsets that the idle queues seem to have been read through, and
+// would not wait for those queues.
+func (o *ordering) forgetPhysicalOffsets() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.top = 0
+	for _, in := range o.inputs {
+		in.readThrough = 0
+	}
+}
+
 // await blocks until the input may deliver at least one of the messages with the given physical
 // offsets, and returns the number that it may deliver. If ctx is done, it allows all of them.
 func (o *ordering) await(ctx context.Context, in *mergeInput, physical []int64) int {
@@ -126,15 +138,20 @@ func (o *ordering) await(ctx context.Context, in *mergeInput, physical []int64) 
 	defer step.Stop()
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	for {
 		below, unknown := o.findBoundLocked(in, physical[0])
 		if below > physical[0] {
 			return sort.Search(len(physical), func(i int) bool { return physical[i] >= below })
 		}
+
 		if len(unknown) > 0 && !o.fetchingEnds {
+			// The result has to cover these messages, even after forgetPhysicalOffsets.
+			o.top = max(o.top, physical[len(physical)-1])
 			o.fetchEndsLocked(ctx, unknown)
 			continue
 		}
+
 		changed := o.changed
 		o.mu.Unlock()
 		select {

@@ -196,6 +196,8 @@ func (f *tailer) restart() {
 	}
 	f.puller.Epoch = f.q.Offsets.Epoch()
 	f.puller.Jump(f.checkpoint.Offset)
+
+	f.order.forgetPhysicalOffsets()
 	f.notePending(nil, nil)
 }
 
