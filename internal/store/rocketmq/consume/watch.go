@@ -209,7 +209,6 @@ func (t *tail) stopLocked(source *Source, f *topicTail) {
 	}
 	t.stopped[f.topic] = f
 	source.cluster.Tasks.Go(func() {
-		<-f.ready // by then, its own predecessor has finished
 		f.awaitTailers()
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -219,8 +218,11 @@ func (t *tail) stopLocked(source *Source, f *topicTail) {
 	})
 }
 
-// awaitTailers waits until the tailers of a stopped topicTail have finished.
+// awaitTailers waits until the tailers of a stopped topicTail have finished, and those of its
+// predecessors. Otherwise two tailers of one queue could call the sink at once.
 func (f *topicTail) awaitTailers() {
+	<-f.ready // By then, its own predecessor has finished.
+
 	f.mu.Lock()   // Once the lock has been acquired, f starts no more tailers.
 	f.mu.Unlock() //nolint:staticcheck // the empty critical section is a barrier
 	f.running.Wait()
