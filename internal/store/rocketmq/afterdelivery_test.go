@@ -94,3 +94,21 @@ func TestAfterDeliveryWaitsForLateMessages(t *testing.T) {
 		expect(nil, "0 1 2 3 4 5 6 stuck")
 	})
 }
+
+// AfterDelivery covers the first message of a topic that this node has yet to hear of.
+func TestAfterDeliveryOfNewTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1)
+		s, sink := startReader(t, f, Options{})
+		s.watch(t, "new/#")
+		f.SlowDownReaders("new", time.Millisecond)
+		setQueues(f, "new", 1)
+		write(f.Brokers[0], "new/0", fromNode("new/a", "first"))
+
+		result := make(chan error, 1)
+		s.AfterDelivery([]string{"new/#"}, func(err error) { result <- err })
+		if err := testutil.Receive(t, result); err != nil || sink.delivered() != "first" {
+			t.Errorf("AfterDelivery returned %v with %q delivered", err, sink.delivered())
+		}
+	})
+}

@@ -71,9 +71,8 @@ func TestPublisherWaitsForRoomInTheOutbox(t *testing.T) {
 		s, third := fill(t, f)
 		execute := awaitSend()
 		s.producer.FailOver(s.cluster.BrokerNamed("broker-a"))
-		third.WaitAppended(1)
-		if n := s.stats.Resent.Load(); n > 0 {
-			t.Error("the publisher waited until the request of another client had timed out")
+		if !testutil.Within(time.Second, func() bool { return len(third.All()) == 1 }) {
+			t.Error("the publisher waits for the request of another client")
 		}
 		expectPayloads(t, f.Brokers[1], "1 2")
 

@@ -204,15 +204,24 @@ func TestLaggingTailersMergeBrokers(t *testing.T) {
 		write(fast, "t/0", nth(0), nth(2), nth(5))
 		sink.expect("0 1 2 3 4 5 6")
 
+		// Neither tailer has reached its end while the other one waits for it.
+		f.SlowDownReaders("t", time.Millisecond)
+		write(slow, "t/0", nth(10), nth(12), nth(14))
+		write(fast, "t/0", nth(11), nth(13), nth(15))
+		if !testutil.Within(time.Second, func() bool { return sink.count("15") == 1 }) {
+			t.Error("the tailers wait for each other")
+		}
+		f.SlowDownReaders("t", 0)
+
 		slow.RefusePulls()
-		writeSilently(nth(7))
-		write(fast, "t/0", nth(8))
-		sink.expect("0 1 2 3 4 5 6 8")
+		writeSilently(nth(16))
+		write(fast, "t/0", nth(20))
+		sink.expect("0 1 2 3 4 5 6 10 11 12 13 14 15 20")
 
 		testkit.StopBroker(t, s.client, slow)
 		testutil.Eventually(t, "the broker is down", func() bool { return !s.cluster.BrokerNamed(slow.Name).MayRead() })
-		write(fast, "t/0", nth(9))
-		testutil.WhenIdle(t, "the message does not wait", func() bool { return sink.count("9") == 1 })
+		write(fast, "t/0", nth(30))
+		testutil.WhenIdle(t, "the message does not wait", func() bool { return sink.count("30") == 1 })
 	})
 }
 
@@ -253,5 +262,32 @@ func TestOrderHoldsAfterTheCommitLogIsTruncated(t *testing.T) {
 			want += " " + writeInTurns(b, first, 0, 1)
 			sink.expect(want)
 		}
+	})
+}
+
+// A tailer that waits for a stuck queue does not delay the shutdown.
+func TestCloseEndsTheWaitForOlderMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		f.Topics["t"] = 2
+		s, sink := startReader(t, f, Options{})
+		s.watch(t, "t/#")
+		synctest.Wait()
+
+		// The newer message waits for its own broker, and would then wait for the other one.
+		f.SlowDownReaders("t", time.Minute)
+		older := storedAgo(2*time.Hour, fromApplication("t/a", "older"))
+		write(f.Brokers[0], "t/0", older)
+		write(f.Brokers[1], "t/0", older)
+		write(f.Brokers[1], "t/1", older)
+		f.SlowDownReaders("t", 0)
+		write(f.Brokers[0], "t/1", storedAgo(time.Hour, fromApplication("t/a", "newer")))
+		testutil.WhenIdle(t, "the message waits", func() bool { return sink.count("") == 0 })
+		closed := make(chan error, 1)
+		go func() { closed <- s.Close() }()
+		if !testutil.Within(2*time.Second, func() bool { return len(closed) > 0 }) {
+			t.Error("the store waits for the stuck queues")
+		}
+		testutil.Must(t, testutil.Receive(t, closed))
 	})
 }

@@ -1,8 +1,10 @@
 package rocketmq
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -193,6 +195,35 @@ func TestMessageMovesOnlyOnce(t *testing.T) {
 		if n := fullBrokers.Load(); n != 2 || time.Since(began) < 2*failover {
 			t.Errorf("%d brokers were tried for %v", n, time.Since(began))
 		}
+	})
+}
+
+// slowLog is a log handler that takes 10 ms for each line.
+type slowLog struct{ slog.Handler }
+
+func (slowLog) Enabled(context.Context, slog.Level) bool { return true }
+
+func (slowLog) Handle(context.Context, slog.Record) error {
+	testutil.WaitUntil(time.Now().Add(10 * time.Millisecond))
+	return nil
+}
+
+// A message that times out while another queue is failing its broker over moves too.
+func TestMessageThatTimesOutDuringAFailoverMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		s := startStore(t, f, Options{QueueFailover: time.Second, Logger: slog.New(slowLog{slog.DiscardHandler})})
+		first, second := topicOn(t, s, "broker-a", 0), ""
+		for n := 1; second == "" || s.queue(t, second) == s.queue(t, first); n++ {
+			second = topicOn(t, s, "broker-a", n)
+		}
+
+		f.Brokers[0].FillDisk()
+		results := testkit.NewResults(t)
+		s.publish(first, "0", results, 0)
+		testutil.WaitUntil(time.Now().Add(time.Millisecond))
+		s.publish(second, "1", results, 1)
+		results.WaitAppended(2)
 	})
 }
 

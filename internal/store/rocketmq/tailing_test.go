@@ -236,14 +236,26 @@ func TestWatchOfUnreadableQueue(t *testing.T) {
 		if log.Count("its messages are delayed") != 1 || log.Count("broker is responding again") != 1 || len(s.ReadDelays()) > 0 {
 			t.Errorf("the delays are %+v, and the log has %s", s.ReadDelays(), log.String())
 		}
+	})
+}
 
-		// A tailer that works is behind for as long as it has not read what the broker has reported.
+// A tailer is behind until it has read what its broker has reported. That also holds on a broker
+// that the operator has replaced, whose failure is expected and is not reported.
+func TestReadDelaysOfReplacedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 2)
+		b := f.Brokers[1]
+		s, sink := startReader(t, f, Options{ReplacedBrokers: map[string]string{b.Name: "broker-a"}})
+		s.watch(t, "t/#")
 		f.SlowDownReaders("t", time.Second)
 		write(b, "t/0", fromNode("t/a", "slow"), fromNode("t/a", "slower"))
-		sink.expect("meanwhile slow")
-		if d := s.ReadDelays(); len(d) != 1 || d[0].Err != nil {
+		sink.expect("slow")
+		if d := s.ReadDelays(); len(d) != 1 || d[0].Broker != b.Name || d[0].Err != nil {
 			t.Errorf("the delays are %+v", d)
 		}
+
+		b.Server.Stop()
+		testutil.Eventually(t, "no delay is reported", func() bool { return len(s.ReadDelays()) == 0 })
 	})
 }
 

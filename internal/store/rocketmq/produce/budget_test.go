@@ -98,9 +98,9 @@ func TestBudgetNoticesAConcurrentRelease(t *testing.T) {
 // messages that follow.
 func TestBudgetIsIdleOnlyAfterClose(t *testing.T) {
 	var b Budget
-	b.Init(100, func() {})
-	testutil.Must(t, b.Acquire(1))
-	b.Release(1)
+	b.Init(100, func() { b.Release(200) })
+	testutil.Must(t, b.Acquire(200))
+	testutil.Must(t, b.Acquire(0))
 	select {
 	case <-b.idle:
 		t.Fatal("the open budget is idle")
