@@ -55,8 +55,8 @@ type Outbox struct {
 // outcome is the result of a run of consecutive messages.
 type outcome struct {
 	b        *batch // batch to recycle afterward; may be nil
-	items    []Item
-	first    int64 // broker offset of the first message, if err is nil
+	items    []Item // not empty if err is nil
+	first    int64  // broker offset of the first message, if err is nil
 	err      error
 	timedOut bool // later messages of the same streams are stale until this is reported
 }
@@ -268,26 +268,35 @@ func (o *Outbox) notifyLocked(mayWait bool) {
 // notifyOutcome reports one outcome, and then returns the messages' bytes to the budget.
 func (o *Outbox) notifyOutcome(out *outcome) {
 	p := o.producer
-	var size int64
-	at := store.Position{Queue: o.Log.Key}
-	if n := len(out.items); n > 0 && out.err == nil {
+	succeeded := out.err == nil
+
+	// New subscriptions start at notifiedUpTo. Failed messages have no offsets, and counting them
+	// would make a subscription skip the next messages.
+	if succeeded {
+		last := out.first + int64(len(out.items)-1)
 		// There is no race, because only one goroutine reports results at a time.
-		o.notifiedUpTo.Store(max(o.notifiedUpTo.Load(), o.Log.Offsets.Logical(out.first+int64(n-1))+1))
+		o.notifiedUpTo.Store(max(o.notifiedUpTo.Load(), o.Log.Offsets.Logical(last)+1))
 	}
-	if out.err == nil && haveSenders(out.items) {
+	if succeeded && haveSenders(out.items) {
 		o.ensureCurrent()
 	}
+
+	var size int64
+	at := store.Position{Queue: o.Log.Key}
 	for i := range out.items {
 		e := &out.items[i]
-		if out.err == nil {
+		if succeeded {
 			at.Offset = o.Log.Offsets.Logical(out.first + int64(i))
 		}
 		p.notify(e, at, out.err)
 		size += e.Size
 	}
+
+	// The publishers have been told, so what they send from now on is no longer stale.
 	if out.timedOut {
 		p.cutAfter(out.items, time.Now())
 	}
+
 	if out.b != nil {
 		p.recycleBatch(out.b)
 	}
