@@ -26,8 +26,11 @@ func (s *Source) AwaitEnd(topic string) error {
 	if !watched {
 		return nil
 	}
-	if r := s.cluster.KnownTopic(topic); r == nil || len(r.Queues()) == 0 {
-		// Another node may have just created the topic.
+
+	// Without queues, the wait would end at once, although another node may have just created them.
+	r := s.cluster.KnownTopic(topic)
+	hasQueues := r != nil && len(r.Queues()) > 0
+	if !hasQueues {
 		ctx, cancel := s.cluster.QueryContext()
 		defer cancel()
 		if _, err := s.cluster.FetchTopicOnce(ctx, topic); errors.Is(err, remoting.ErrTopicNotExist) {
@@ -36,15 +39,20 @@ func (s *Source) AwaitEnd(topic string) error {
 			return err
 		}
 	}
+
 	f := s.tail.findReady(topic)
-	if f == nil || f.err != nil {
+	isTailed := f != nil && f.err == nil // The setup may have failed just now.
+	if !isTailed {
 		s.RouteChanged(topic) // starts tailing before the caller retries
 		return store.ErrUnavailable
 	}
+
+	// RouteChanged adds the tailers of new queues in the background, which may be too late.
 	s.tailKnownQueues(f)
 	f.mu.Lock()
 	tailers := slices.Collect(maps.Values(f.tailers))
 	f.mu.Unlock()
+
 	var failed atomic.Bool
 	forEachTailer(tailers, func(tl *tailer) {
 		if err := tl.awaitEnd(); err != nil && !s.cluster.IsGone(tl.q.Key, err) {

@@ -69,8 +69,11 @@ func (d *delay) oldest() (since time.Time, err error) {
 // ReadDelays lists the queues in which live delivery is failing or behind.
 func (s *Source) ReadDelays() (all []store.ReadDelay) {
 	for _, f := range s.tail.tailers() {
-		// Package cluster reports a missing topic.
-		if since, err := f.delay.oldest(); !since.IsZero() && !cluster.IsMissing(err) && (err == nil || !s.cluster.IsReplaced(f.q.Broker)) {
+		since, err := f.delay.oldest()
+		// Package cluster reports a missing topic. A replaced broker is expected to fail, but its
+		// messages are still delivered while it works.
+		isExplained := cluster.IsMissing(err) || (err != nil && s.cluster.IsReplaced(f.q.Broker))
+		if !since.IsZero() && !isExplained {
 			all = append(all, store.ReadDelay{Queue: f.q.Key, Topic: f.q.Name.Topic, Broker: f.q.Name.Broker, Since: since, Err: err})
 		}
 	}

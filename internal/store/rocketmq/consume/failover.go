@@ -110,6 +110,7 @@ func (o *failoverOrder) await(ctx context.Context, f *tailer, recs []store.Recor
 // or nil. needsEnd is true if the end offset of that queue would settle the question.
 func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progress, needsEnd bool) {
 	for _, qs := range f.q.SiblingsByBroker() {
+		// A failover never moves a topic within one broker, so checking it would only cost time.
 		if b := qs[0].Broker; b == f.q.Broker || !b.MayRead() {
 			continue
 		}
@@ -123,7 +124,8 @@ func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progre
 		}
 
 		// The messages that the other tailer has not read yet can be older only until it has
-		// reached the time of rec, or an end offset that was fetched after rec was read.
+		// reached the time of rec, or an end offset that was fetched after rec was read. The end
+		// is not enough, because the other tailer may be waiting for rec before it reads on.
 		end, isEndKnown := f.ends[p.q]
 		reachedTime := p.time >= rec.Order.Time
 		reachedEnd := isEndKnown && p.next >= end

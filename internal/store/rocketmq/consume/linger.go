@@ -41,8 +41,15 @@ func (s *Source) LeaveIdle(now time.Time) {
 // has only appeared in another filter. If such a topic is created and registered later,
 // RouteChanged starts tailing it.
 func (s *Source) isNeededLocked(name string) bool {
-	return s.tail.literalWatches[name] > 0 ||
-		(s.isWatchedLocked(name) && (name == s.opts.DefaultTopic || s.registry.Knows(name) || s.cluster.KnownTopic(name) != nil))
+	if s.tail.literalWatches[name] > 0 {
+		return true
+	}
+	if !s.isWatchedLocked(name) {
+		return false
+	}
+
+	// A node registers a topic before it creates it, whereas an application only creates it.
+	return name == s.opts.DefaultTopic || s.registry.Knows(name) || s.cluster.KnownTopic(name) != nil
 }
 
 // findIdle returns the topics that have had no watch for Linger.
@@ -86,10 +93,15 @@ func (s *Source) findAwaited(topics []string) map[string]bool {
 	if !s.HasIndex() {
 		return awaited
 	}
+
 	s.opts.EachSubscription(func(sub *store.Subscription) (more bool) {
-		if _, _, shared, _ := topic.ParseShare(sub.Filter); shared || sub.QoS == 0 || sub.Filter == store.P2P || !isSelective(sub.Filter) {
+		// A group has its own cursor, and QoS 0 subscriptions do not catch up.
+		_, _, isShared, _ := topic.ParseShare(sub.Filter)
+		catchesUp := !isShared && sub.QoS > 0
+		if !catchesUp || sub.Filter == store.P2P || !isSelective(sub.Filter) {
 			return true
 		}
+
 		for _, name := range s.registry.TopicsOf(sub.Filter) {
 			if slices.Contains(topics, name) {
 				awaited[name] = true

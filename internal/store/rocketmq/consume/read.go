@@ -31,13 +31,17 @@ func (s *Source) Read(from store.Position, q *store.Query, maxBytes int) (recs [
 	if !s.mayHold(qu.Name.Topic, q.Filters) {
 		return nil, max(from.Offset, s.tail.nextOf(qu.Queue).Load()), 0, nil
 	}
+
 	r := reading{source: s, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: logical.Duplicates{L: s.logs, Q: qu}}
 	defer r.close()
+
+	// The index cannot be used without a tailer, because only a tailer detects truncations. Until
+	// the tailer has begun, its offset says nothing about the end of the queue.
 	tl := s.tail.tailer(qu.Queue)
-	// The index cannot be used without a tailer, because only a tailer detects truncations.
 	if tl == nil || !tl.hasBegun() {
 		return r.read(nil, math.MaxInt64)
 	}
+
 	r.recent = &tl.recent
 	switch end := tl.next.Load(); {
 	case from.Offset == end:

@@ -85,13 +85,17 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 	next = r.from
 	for next < end && !r.isFull() && err == nil {
 		step := x.Find(r.q.Key, next, end, r.query)
-		if step.Kind == index.Gap && !r.recent.has(next) {
+		needsBackfill := step.Kind == index.Gap && !r.recent.has(next)
+		if needsBackfill {
+			// A caller that does not wait can deliver what was found so far. Any other would only
+			// call again.
 			if next > r.from && r.query.Ready != nil {
 				break
 			}
 			err = x.Await(r.q.Key, next, end, r.query)
 			continue
 		}
+
 		r.examined += lookupWeight
 		next, err = r.readStep(next, &step)
 		if next < step.End {
@@ -193,15 +197,18 @@ func (r *reading) startFetches(fetches []fetch) error {
 	if err := r.connect(); err != nil {
 		return err
 	}
+
 	n := 1
 	if len(r.recs) > 0 {
 		n = min(maxFetches, 1+r.left/(1+r.pulled/len(r.recs)))
 	}
+
 	for i := range fetches[:min(n, len(fetches))] {
+		// The caller pulls the first fetch, even if the tailer has cached it in the meantime.
 		if f := &fetches[i]; f.puller == nil && (i == 0 || !r.recent.has(f.From)) {
 			p := r.source.logs.NewPuller(r.q, r.q.Offsets.Broker(f.From))
 			p.Share, p.Limit = true, r.q.Offsets.Broker(f.To)
-			p.Start()
+			p.Start() // now, so that the round trips overlap
 			f.puller = &p
 		}
 	}

@@ -183,7 +183,8 @@ func (f *tailer) run(ctx context.Context) {
 			syncutil.Sleep(ctx, cluster.RetryDelay)
 		}
 	}
-	f.puller.Discard()
+
+	f.puller.Discard() // returns the pulls in flight to the budget for read-ahead
 	f.recent.tidy(time.Time{})
 	f.saveCheckpoint()
 }

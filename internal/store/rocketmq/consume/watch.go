@@ -176,7 +176,7 @@ func (t *tail) getOrAddTopic(source *Source, topic string, since int64) (f *topi
 		return nil, false
 	}
 	if f := t.topics[topic]; f != nil {
-		f.idle = time.Time{}
+		f.idle = time.Time{} // findIdle would miss a watch that ends before its next call.
 		return f, false
 	}
 	f = &topicTail{
@@ -325,6 +325,7 @@ func (f *topicTail) startTailers(source *Source) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, tl := range f.tailers {
+		// After a stop, awaitTailers may already have returned, and would miss a new tailer.
 		if !tl.started && f.ctx.Err() == nil {
 			tl.started = true
 			f.running.Add(1)

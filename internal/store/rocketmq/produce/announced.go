@@ -51,6 +51,8 @@ func (o *Outbox) releaseFollowersLocked(s stream) {
 	if o.announcedIn[s] == 0 {
 		return
 	}
+
+	// The messages of other streams close up, and the rest of the list is moved after them.
 	kept, i := 0, 0
 	for ; i < len(o.announced); i++ {
 		a := &o.announced[i]

@@ -108,7 +108,7 @@ func (b *batch) addItem(e *Item, buf []byte) {
 	}
 	b.items = append(b.items, *e)
 	b.bytes += int(e.Size)
-	b.lmq = b.lmq || e.HasLMQs
+	b.lmq = b.lmq || e.HasLMQs // One such message is enough, because a batch would lose its LMQs.
 }
 
 // raw returns the encoded bytes of item i. They alias the batch's buffer.

@@ -47,12 +47,13 @@ func (b *Budget) Acquire(n int64) error {
 	if b.queued.Load() == 0 && b.try(n) {
 		return nil
 	}
+
 	b.beforeWait()
 	t := budgetWaiter{n: n, ok: make(chan error, 1)}
 	b.mu.Lock()
 	b.waiters = append(b.waiters, t)
-	// Increment the waiter count before retrying, because Release checks the count after it frees
-	// bytes.
+	// Bytes that were released since the first attempt have woken nobody, so try again. Increment
+	// the waiter count before that, because Release checks the count after it frees bytes.
 	b.queued.Add(1)
 	b.grantLocked()
 	b.mu.Unlock()
@@ -96,12 +97,17 @@ func (b *Budget) grantLocked() {
 			t.ok <- nil
 		}
 	}
+
 	b.waiters = b.waiters[n:]
 	b.queued.Add(int32(-n))
 	if len(b.waiters) == 0 {
 		b.waiters = nil
 	}
-	if b.closing.Load() && b.used.Load() == 0 && !b.drained {
+
+	// An open budget can be unused for a moment. A closed one can get here again, for example
+	// through an Acquire that has raced with close.
+	isIdle := b.closing.Load() && b.used.Load() == 0
+	if isIdle && !b.drained {
 		b.drained = true
 		close(b.idle)
 	}

@@ -84,12 +84,17 @@ func (w *dispatchWindow) noteAcked(q *cluster.Queue, end, n int64) {
 // updateLocked blocks or unblocks publishers depending on whether the window is full. It starts a
 // probe once a quarter of the window is in use.
 func (w *dispatchWindow) updateLocked() {
-	if !w.probing && w.unread >= w.size/4 {
+	// Two probes would cover the same messages, and probed would subtract them twice.
+	needsProbe := !w.probing && w.unread >= w.size/4
+	if needsProbe {
 		w.probing = true
 		q, end, covered := w.newest, w.end, w.unread
 		w.producer.cluster.Tasks.Go(func() { w.probed(covered, w.probe(q, end)) })
 	}
-	if full := w.unread >= w.size; w.full.Swap(full) && !full {
+
+	isFull := w.unread >= w.size
+	wasFull := w.full.Swap(isFull)
+	if wasFull && !isFull {
 		w.opened.Broadcast()
 	}
 }

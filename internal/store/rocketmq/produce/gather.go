@@ -9,6 +9,7 @@ import (
 // beginGatheringLocked reports the round trip of b to the gather policy, before b is acknowledged.
 func (o *Outbox) beginGatheringLocked(b *batch) {
 	c := gather.Commit{Began: b.sentAt, Ended: time.Now(), Bytes: b.bytes, Released: b.awaited()}
+	// The messages that have already arrived lose time in a wait, so they count against it.
 	for _, next := range o.queue {
 		c.Pending += next.awaited()
 	}
@@ -35,9 +36,13 @@ func (o *Outbox) noteArrivalLocked(e *Item) {
 // timer that sends it. A batch that has no room for another message like its last one does not
 // wait.
 func (o *Outbox) isGatheringLocked() bool {
-	if !o.gather.InRound() || len(o.queue) != 1 || o.waiters > 0 {
+	// A wait gains nothing if the batch is full, and would only delay a publisher that is blocked.
+	mayGrow := len(o.queue) == 1 && o.waiters == 0
+	if !mayGrow || !o.gather.InRound() {
 		return false
 	}
+
+	// The batch is empty if its messages have moved or timed out.
 	b := o.queue[0]
 	if n := len(b.items); n == 0 || !b.hasRoomFor(b.items[n-1].Size, o.producer.opts.MaxBatchBytes, o.limit, false) {
 		return false

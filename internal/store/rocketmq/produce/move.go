@@ -33,11 +33,12 @@ func (p *Producer) FailOver(br *cluster.Broker) {
 // Options.SelectQueue may take a long time to determine that.
 func (p *Producer) moveMessages(o *Outbox) {
 	// Wait for any FailOver in progress, because topics map to new queues only after it has
-	// finished.
+	// finished. A message that times out in the meantime would fail instead of moving.
 	p.barrier.epoch()
 	if len(p.findNewQueues(o)) == 0 {
 		return
 	}
+
 	p.barrier.close()
 	defer p.barrier.open()
 	p.moveFrom(o)
@@ -115,6 +116,9 @@ func (e *Item) movable() bool { return !e.MaybeStored && !e.Moved }
 func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) {
 	o.mu.Lock()
 	defer o.unlockAndSend()
+
+	// The outcome of a request is open, and a message that stays may fail and be published again.
+	// Either would be overtaken by a successor that moves.
 	blocked := map[stream]bool{}
 	if o.requested {
 		for i := range o.inFlight.items {
@@ -127,6 +131,7 @@ func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) 
 		}
 		return targets[e.Topic] != nil && e.movable() && !blocked[e.stream()]
 	}
+
 	take := func(e *Item, raw []byte) { list = append(list, moving{Item: *e, raw: raw, to: targets[e.Topic]}) }
 	for _, b := range o.idleBatchesLocked() {
 		b.remove(moves, take)
@@ -141,9 +146,11 @@ func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) 
 		}
 	}
 	o.announced = stay
+
 	for s := range o.announcedIn { // a follower cannot move twice, so it may be left behind
 		o.releaseFollowersLocked(s)
 	}
+	// A publisher that waits for room here would otherwise wait for the request to the old broker.
 	o.wakeWaitersLocked()
 	return list
 }
@@ -171,10 +178,14 @@ func (o *Outbox) reroute(b *batch, err error) {
 	p := o.producer
 	ctx, cancel := context.WithTimeout(p.cluster.Context, routeTimeout)
 	defer cancel()
-	if cluster.IsMissing(err) && p.cluster.RestoreTopic(ctx, o.Log.Queue, true) == nil {
+
+	// Retries help only if the broker has the topic again. Otherwise they would delay the move.
+	isRestored := cluster.IsMissing(err) && p.cluster.RestoreTopic(ctx, o.Log.Queue, true) == nil
+	if isRestored {
 		o.sendAgain(b, err)
 		return
 	}
+
 	if err := p.moveByNewRoute(ctx, o); err != nil {
 		p.cluster.Log.Warn("failed to fetch the route of a topic after its broker rejected messages", "topic", o.Log.Name.Topic, "err", err)
 	}
@@ -222,23 +233,30 @@ func (p *Producer) SelectInOrder(e *Item, selectQueue func() (*cluster.Queue, er
 	}
 }
 
+// awaitEarlier waits until no other queue's outbox has a message that precedes e in its stream, and
+// then for SwitchGap. It reports whether it had to wait.
 func (p *Producer) awaitEarlier(q *cluster.Queue, e *Item) (waited bool) {
 	changed := q.LastSwitch()
 	if changed.IsZero() || e.Accepted.Sub(changed) > p.maxPendingTime() {
 		return false
 	}
+
 	holdsEarlier := func(other *cluster.Queue) bool {
 		o := p.outboxes.Find(other.Number)
 		return o != nil && other != q && o.holds(e.stream(), changed)
 	}
-	for waits := time.Since(changed) < SwitchGap; time.Since(changed) < p.maxPendingTime() && !p.IsClosed(); {
-		held := slices.ContainsFunc(q.Siblings(), holdsEarlier)
-		if !held && !waits {
+
+	// A predecessor may have been stored just before the switch, or during the last sleep. A closed
+	// producer refuses e anyway, and its publisher must not delay the shutdown.
+	needsGap := time.Since(changed) < SwitchGap
+	for time.Since(changed) < p.maxPendingTime() && !p.IsClosed() {
+		isHeld := slices.ContainsFunc(q.Siblings(), holdsEarlier)
+		if !isHeld && !needsGap {
 			break
 		}
 		p.cluster.BeforeWait()
 		syncutil.Sleep(p.cluster.Context, SwitchGap)
-		waits, changed, waited = held, q.LastSwitch(), true
+		needsGap, changed, waited = isHeld, q.LastSwitch(), true
 	}
 	return waited
 }

@@ -71,6 +71,7 @@ func newOutbox(p *Producer, q *cluster.Queue) *Outbox {
 // since epoch was read, the topic's queue may have changed, so put adds nothing and returns false.
 func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	o.window.await()
+
 	o.mu.Lock()
 	b, ok := o.admitLocked(e, epoch)
 	if !ok {
@@ -81,13 +82,17 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 		return false, nil
 	}
 	defer o.unlockAndSend()
-	if b == nil {
+
+	// A follower gets its deadline when it is released, because it does not wait for the broker.
+	isFollower := b == nil
+	if isFollower {
 		raw, err := EncodeEntry(out, false, codec.ResentAfter{})
 		if err == nil {
 			o.announceLocked(announced{Item: *e, raw: raw, isFollower: true})
 		}
 		return err == nil, err
 	}
+
 	e.Deadline = o.producer.Deadline()
 	err := b.add(e, out)
 	o.noteArrivalLocked(e)
@@ -102,6 +107,7 @@ func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 		if p.closed.Load() || !p.barrier.openSince(epoch) {
 			return nil, false
 		}
+
 		if o.mustFollowLocked(e) {
 			if len(o.announced) < MaxBatchMessages {
 				return nil, true
@@ -109,7 +115,8 @@ func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 		} else if b := o.findBatchLocked(e.Size, e.HasLMQs, false); b != nil {
 			return b, true
 		}
-		p.cluster.BeforeWait()
+
+		p.cluster.BeforeWait() // or the publisher would stop its whole event loop
 		o.waiters++
 		o.room.Wait()
 		o.waiters--
@@ -304,7 +311,8 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 }
 
 // noteTruncation records that the queue was truncated at the given broker offset, which is where
-// the broker stores the next message.
+// the broker stores the next message. Otherwise the mark of a resend would point beyond its
+// original, and readers would deliver both.
 func (o *Outbox) noteTruncation(truncatedAt int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

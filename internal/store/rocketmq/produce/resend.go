@@ -156,6 +156,7 @@ func (o *Outbox) sendAgain(b *batch, err error) {
 // in-flight batch, but its messages may have moved.
 func (o *Outbox) resumeBatch(b *batch) {
 	p := o.producer
+
 	// Read the clock only once, so that no message expires without first having had a chance to
 	// move.
 	now, refusal := p.Elapsed(), o.unavailableError(b.err)
@@ -166,13 +167,18 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.mu.Lock()
 	expired := b.countExpired(now) > 0
 	o.mu.Unlock()
+
+	// A busy broker still works, and a paused node has not asked it.
+	mayBeBrokersFault := expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused)
 	switch br := o.Log.Broker; {
 	case finished:
-	case expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused) && br.ShouldFailOver():
+	case mayBeBrokersFault && br.ShouldFailOver():
 		p.FailOver(br)
+	// A failover skips a batch with a request in flight, and a new route moves nothing by itself.
 	case !br.MayWrite() || !o.Log.IsWritable():
 		p.moveMessages(o)
 	}
+
 	o.mu.Lock()
 	o.expireMessagesLocked(now, refusal)
 	next := b
@@ -183,6 +189,7 @@ func (o *Outbox) resumeBatch(b *batch) {
 		next = o.takeNextBatchLocked()
 	}
 	o.mu.Unlock()
+
 	if next != nil {
 		o.send(next)
 	}
@@ -195,12 +202,15 @@ func (o *Outbox) resumeBatch(b *batch) {
 func (o *Outbox) expireMessagesLocked(now time.Duration, err error) {
 	for _, b := range append([]*batch{o.inFlight}, o.queue...) {
 		expired := b.takeFirst(b.countExpired(now))
+		// Successors are stale until notifyOutcome has reported the timeout and moves the cutoff.
 		o.producer.cutAfter(expired, time.Now().Add(o.producer.maxPendingTime()))
 		o.addOutcomeLocked(outcome{items: expired, err: err, timedOut: true})
 		if len(b.items) > 0 {
 			break
 		}
 	}
+
+	// If all messages have expired, no batch is left whose sending would wake the publishers.
 	o.wakeWaitersLocked()
 }
 

@@ -63,9 +63,13 @@ func (p *Producer) setCutoff(s stream, before time.Time) {
 	c, now := &p.cutoffs, p.Elapsed()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.before[0] == nil || len(c.before[0]) >= maxCutoffs || now-c.rotated > p.maxPendingTime() {
+
+	isFull, isOld := len(c.before[0]) >= maxCutoffs, now-c.rotated > p.maxPendingTime()
+	if c.before[0] == nil || isFull || isOld {
 		c.before[0], c.before[1], c.rotated = map[stream]time.Time{}, c.before[0], now
 	}
+
+	// The previous cutoff may be in the future, and would then refuse the publisher's resends.
 	c.before[0][s] = before
 	delete(c.before[1], s)
 	c.used.Store(true)
@@ -119,17 +123,24 @@ func (o *Outbox) refuseStale(b *batch) (left bool) {
 	if !b.contains(o.producer.isStale) {
 		return true
 	}
+
 	var stale []Item
 	o.mu.Lock()
 	b.remove(o.producer.isStale, func(e *Item, _ []byte) { stale = append(stale, *e) })
+
+	// The messages share one error. errMoved must hide neither a message that is lost, because
+	// nobody resends it, nor a failure of RocketMQ.
 	err := errMoved
 	for i := range stale {
-		if e := &stale[i]; !e.willBeResent() || !o.producer.isSuperseded(e) {
+		e := &stale[i]
+		isResentElsewhere := e.willBeResent() && o.producer.isSuperseded(e)
+		if !isResentElsewhere {
 			err = errStale
 		}
 	}
 	o.addOutcomeLocked(outcome{items: stale, err: err})
 	o.mu.Unlock()
+
 	if len(b.items) == 0 {
 		o.refuse(b, errStale)
 		return false

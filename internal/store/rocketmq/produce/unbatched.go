@@ -209,6 +209,7 @@ func (w *unbatched) settleLocked(refused map[int]error) {
 	items := slices.Clone(b.items)
 	b.buf, b.from, b.items, b.bytes, b.lmq = nil, 0, nil, 0, false
 	after := codec.ResentAfter{Offset: o.acked, Since: b.firstSentAt}
+
 	var acked int64
 	for i := range items {
 		e, one := items[i:i+1:i+1], &w.list[i]
@@ -226,10 +227,11 @@ func (w *unbatched) settleLocked(refused map[int]error) {
 		b.tries = 0
 		o.addOutcomeLocked(outcome{items: e, first: one.res.QueueOffset, err: one.notDurable})
 	}
+
 	if acked > 0 { // The new value can be lower than the old one if the queue was truncated.
 		o.acked = acked
 	}
-	if len(b.items) == 0 {
+	if len(b.items) == 0 { // Otherwise the batches would stay small after the broker was busy.
 		o.limit = min(o.limit*2, MaxBatchMessages)
 	}
 }
