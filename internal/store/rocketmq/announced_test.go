@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
@@ -27,11 +29,11 @@ func TestMessagesWaitBehindQoS2(t *testing.T) {
 		testutil.Simulate(t, fmt.Sprint("failover ", failsOver), func(t *testing.T) {
 			const failover = 500 * time.Millisecond
 			f := startSingleQueues(t, 2)
-			var isBusy atomic.Bool
-			for _, b := range f.Brokers {
-				b.Plan = busyWhile(func() bool { return isBusy.Swap(false) })
+			var requests atomic.Int64
+			for _, b := range f.Brokers { // Each message is sent alone, and has to be retried.
+				b.Plan = busyWhile(func() bool { return requests.Add(1)%2 == 1 })
 			}
-			s := startStore(t, f, Options{QueueFailover: failover})
+			s := startStore(t, f, Options{QueueFailover: failover, MaxBatchBytes: 1})
 			topic, target := topicOn(t, s, "broker-a", 0), f.Brokers[0]
 
 			release, results := f.System.HoldSessionLog(), testkit.NewResults(t)
@@ -54,7 +56,6 @@ func TestMessagesWaitBehindQoS2(t *testing.T) {
 				t.Fatalf("completed without the session log: %v", early)
 			}
 
-			isBusy.Store(true)
 			release()
 			results.WaitAppended(len(names))
 			stored := strings.Fields(testkit.Payloads(target.Appended()))
@@ -68,6 +69,28 @@ func TestMessagesWaitBehindQoS2(t *testing.T) {
 			s.awaitNothingPending(t)
 		})
 	}
+}
+
+// A QoS 2 message that cannot move past a request in flight stays in its outbox.
+func TestAnnouncedMessageStaysBehindItsPredecessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 2)
+		awaitSend := holdFirstSend(t, f.Brokers[0])
+		s := startStore(t, f, Options{})
+		topic, results := topicOn(t, s, "broker-a", 0), testkit.NewResults(t)
+		release, second := f.System.HoldSessionLog(), messageOf("c", topic, "1", 2)
+		second.Client, second.PacketID = "c", 1
+		s.publishAs("c", topic, "0", results, 0)
+		s.Append(second, results, 1)
+		s.publishAs("c", topic, "2", results, 2)
+		execute := awaitSend()
+
+		s.producer.FailOver(s.queue(t, topic).Broker)
+		execute()
+		release()
+		testkit.InOrder(t, results.WaitAppended(3))
+		expectPayloads(t, f.Brokers[0], "0 1 2")
+	})
 }
 
 // scriptedSender stands in for a QoS 2 message or a will.
@@ -175,11 +198,11 @@ func TestSenderLearnsWhetherAFailedMessageMayBeStored(t *testing.T) {
 			s := startStore(t, f, Options{QueueFailover: time.Second, RequireSendOK: true, Java: java.Settings{Dispatch: lmq}})
 			outbox := s.producer.OutboxOf(s.queue(t, "t/a").Queue)
 
-			for name, c := range cases {
+			for _, name := range slices.Sorted(maps.Keys(cases)) {
 				testutil.WaitUntil(time.Now().Add(time.Millisecond)) // after the previous timeout
 				sender := s.newSender(t, name)
 				outbox.PutEncoded(&sender.item, sender.raw)
-				if got := testutil.Receive(t, sender.ended); got.err == nil || got.maybeStored != c.maybeStored {
+				if got := testutil.Receive(t, sender.ended); got.err == nil || got.maybeStored != cases[name].maybeStored {
 					t.Errorf("%s: maybeStored is %t after %v", name, got.maybeStored, got.err)
 				}
 			}
@@ -212,4 +235,50 @@ func TestMessagesThatOtherNodesMayHaveSentAreMarked(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A Sender may block. Later messages are still sent, but their results wait for their turn.
+func TestResultsWaitForABlockedSender(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSingleQueues(t, 1)
+		s := startStore(t, f, Options{})
+		sender, results := s.newSender(t, "0"), testkit.NewResults(t)
+		sender.ended <- senderResult{} // fills the channel
+		t.Cleanup(func() { <-sender.ended })
+		s.producer.OutboxOf(s.queue(t, "t/a").Queue).PutEncoded(&sender.item, sender.raw)
+		for i := range 2 {
+			synctest.Wait()
+			s.publish("t/a", fmt.Sprint(i+1), results, uint64(i))
+		}
+
+		testutil.WhenIdle(t, "only the results wait", func() bool { return len(f.Brokers[0].Appended()) == 3 && len(results.All()) == 0 })
+		testutil.Receive(t, sender.ended)
+		testkit.InOrder(t, results.WaitAppended(2))
+	})
+}
+
+// A Sender learns that its message is stored even if the position cannot be verified. That is only
+// worth a wait and a warning if the node is allowed to read the queue.
+func TestSenderSucceedsWithoutReading(t *testing.T) {
+	for code, isAllowed := range map[int32]bool{remoting.CodeSystemError: true, remoting.CodeNoPermission: false} {
+		testutil.Simulate(t, fmt.Sprint("code ", code), func(t *testing.T) {
+			f := startSingleQueues(t, 1)
+			f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+				if r.Code == testkit.CodePull {
+					r.Reply(code, "", nil, nil)
+				}
+				return r.Code == testkit.CodePull
+			}
+			var log testutil.LogBuffer
+			s := startStore(t, f, Options{Logger: log.Logger()})
+			sender := s.newSender(t, "x")
+			s.producer.OutboxOf(s.queue(t, "t/a").Queue).PutEncoded(&sender.item, sender.raw)
+
+			hasWaited := !testutil.Within(time.Second, func() bool { return len(sender.ended) > 0 })
+			testutil.Must(t, testutil.Receive(t, sender.ended).err)
+			if hasWarned := log.HasLine("failed to verify"); hasWaited != isAllowed || hasWarned != isAllowed {
+				t.Errorf("waited: %t, warned: %t", hasWaited, hasWarned)
+			}
+		})
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -144,7 +145,11 @@ func TestPublishersWaitForTheDispatcher(t *testing.T) {
 				r.Reply(0, "", map[string]string{"msgId": "x", "queueId": "0", "queueOffset": offset}, nil)
 			case r.Code == testkit.CodeMaxOffset && r.Fields["topic"] == "t":
 				probes.Add(1)
-				r.Reply(0, "", map[string]string{"offset": map[bool]string{true: "0", false: "1000000"}[isLagging.Load()]}, nil)
+				readable := sends.Load() + produce.MaxBatchMessages
+				if isLagging.Load() {
+					readable = 0
+				}
+				r.Reply(0, "", map[string]string{"offset": strconv.FormatInt(readable, 10)}, nil)
 			default:
 				return false
 			}
@@ -166,7 +171,7 @@ func TestPublishersWaitForTheDispatcher(t *testing.T) {
 		}
 		expectAbout := func(got, want int64) {
 			t.Helper()
-			if inOutbox := int64(2 * 1024); got < want || got > want+inOutbox+1 {
+			if inOutbox := int64(2 * produce.MaxBatchMessages); got < want || got > want+inOutbox+1 {
 				t.Fatalf("the publisher waits after %d messages, want about %d", got, want)
 			}
 		}

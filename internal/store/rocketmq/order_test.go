@@ -208,7 +208,7 @@ func TestLaggingTailersMergeBrokers(t *testing.T) {
 		f.SlowDownReaders("t", time.Millisecond)
 		write(slow, "t/0", nth(10), nth(12), nth(14))
 		write(fast, "t/0", nth(11), nth(13), nth(15))
-		if !testutil.Within(time.Second, func() bool { return sink.count("15") == 1 }) {
+		if !testutil.Within(50*time.Millisecond, func() bool { return sink.count("15") == 1 }) {
 			t.Error("the tailers wait for each other")
 		}
 		f.SlowDownReaders("t", 0)
@@ -267,27 +267,60 @@ func TestOrderHoldsAfterTheCommitLogIsTruncated(t *testing.T) {
 
 // A tailer that waits for a stuck queue does not delay the shutdown.
 func TestCloseEndsTheWaitForOlderMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := testkit.StartFakeCluster(t, 2, "t")
-		f.Topics["t"] = 2
-		s, sink := startReader(t, f, Options{})
-		s.watch(t, "t/#")
-		synctest.Wait()
+	for name, newer := range map[string]testkit.Sent{"same broker": fromApplication("t/a", "x"), "other broker": fromNode("t/a", "x")} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			f := testkit.StartFakeCluster(t, 2, "t")
+			f.Topics["t"] = 2
+			s, sink := startReader(t, f, Options{})
+			s.watch(t, "t/#")
+			synctest.Wait()
 
-		// The newer message waits for its own broker, and would then wait for the other one.
-		f.SlowDownReaders("t", time.Minute)
-		older := storedAgo(2*time.Hour, fromApplication("t/a", "older"))
-		write(f.Brokers[0], "t/0", older)
-		write(f.Brokers[1], "t/0", older)
-		write(f.Brokers[1], "t/1", older)
-		f.SlowDownReaders("t", 0)
-		write(f.Brokers[0], "t/1", storedAgo(time.Hour, fromApplication("t/a", "newer")))
-		testutil.WhenIdle(t, "the message waits", func() bool { return sink.count("") == 0 })
-		closed := make(chan error, 1)
-		go func() { closed <- s.Close() }()
-		if !testutil.Within(2*time.Second, func() bool { return len(closed) > 0 }) {
-			t.Error("the store waits for the stuck queues")
-		}
-		testutil.Must(t, testutil.Receive(t, closed))
-	})
+			f.SlowDownReaders("t", time.Minute)
+			older := storedAgo(2*time.Hour, fromNode("t/a", "older"))
+			write(f.Brokers[0], "t/0", older)
+			write(f.Brokers[1], "t/0", older)
+			write(f.Brokers[1], "t/1", older)
+			f.SlowDownReaders("t", 0)
+			write(f.Brokers[0], "t/1", storedAgo(time.Hour, newer))
+			testutil.WhenIdle(t, "the message waits", func() bool { return sink.count("") == 0 })
+
+			closed := make(chan error, 1)
+			go func() { closed <- s.Close() }()
+			if !testutil.Within(2*time.Second, func() bool { return len(closed) > 0 }) {
+				t.Error("the store waits for the stuck queues")
+			}
+			testutil.Must(t, testutil.Receive(t, closed))
+		})
+	}
+}
+
+// A topic may have just returned from another broker, although its newest message is where it
+// belongs.
+func TestOrderHoldsAfterATopicReturns(t *testing.T) {
+	for _, cause := range []string{"read-only queues", "outage"} {
+		testutil.Simulate(t, cause, func(t *testing.T) {
+			f := startSingleQueues(t, 2)
+			home, substitute := f.Brokers[0], f.Brokers[1]
+			s, sink := startReader(t, f, Options{})
+			topic := topicOn(t, s, home.Name, 0)
+			s.watch(t, "t/#")
+			if cause == "outage" {
+				broker := s.queue(t, topic).Broker
+				testkit.StopBroker(t, s.client, home)
+				testutil.Eventually(t, "the broker is down", func() bool { return !broker.MayRead() })
+				home.Server.Restart()
+				testutil.Eventually(t, "the broker is read again", func() bool { return broker.MayRead() && len(s.ReadDelays()) == 0 })
+			} else {
+				s.setReadOnly(t, home, true)
+				s.setReadOnly(t, home, false)
+			}
+			synctest.Wait()
+
+			f.SlowDownReaders("t", 50*time.Millisecond)
+			write(substitute, "t/0", storedAgo(time.Second, fromNode(topic, "older")))
+			f.SlowDownReaders("t", 0)
+			write(home, "t/0", fromNode(topic, "newer"))
+			sink.expect("older newer")
+		})
+	}
 }

@@ -22,6 +22,12 @@ func queryFor(filter string) *store.Query {
 	return &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
 }
 
+// resendOf returns m marked as a resend whose original may be anywhere in the queue.
+func resendOf(m testkit.Sent) testkit.Sent {
+	m.Raw.Properties = codec.AppendResentAfter(slices.Clone(m.Raw.Properties), codec.ResentAfter{Since: 1})
+	return m
+}
+
 // backlogLength is the number of offsets that writeBacklog fills.
 const backlogLength = 60
 
@@ -39,8 +45,7 @@ func writeBacklog(b *testkit.FakeBroker) (wanted []string) {
 
 		switch i % 10 {
 		case 2:
-			m.Raw.Properties = codec.AppendResentAfter(slices.Clone(m.Raw.Properties), codec.ResentAfter{Since: 1})
-			all = append(all, m)
+			all = append(all, resendOf(m))
 		case 5:
 			all = append(all, fromNode("t/wanted", fmt.Sprint("redelivery-", i)))
 			redelivery := &all[len(all)-1].Raw
@@ -140,8 +145,10 @@ func TestReadOfOldBacklog(t *testing.T) {
 				write(b, "t/0", storedAgo(time.Hour, fromNode("t/wanted", fmt.Sprint("expired", i))))
 			}
 			b.Expire(time.Now())
-			write(b, "t/0", fromApplication("t/other", "x"), fromNode("t/other", "y"), fromNode("t/wanted", "kept"))
-			s := startStore(t, f, Options{})
+			tooDeep := fromApplication(strings.Repeat("t/", 200), "y")
+			write(b, "t/0", fromApplication("t/other", "x"), tooDeep, fromNode("t/wanted", "kept"))
+			var log testutil.LogBuffer
+			s := startStore(t, f, Options{Logger: log.Logger()})
 			start := store.Position{Queue: s.queue(t, "t/a").Key}
 			if isTailed {
 				s.watch(t, "t/#")
@@ -153,7 +160,10 @@ func TestReadOfOldBacklog(t *testing.T) {
 			if s.Spread(start.Queue) == nil {
 				t.Error("the application was not noticed")
 			}
-			for _, offset := range []int64{0, 6} {
+			if !log.HasLine("cannot be delivered", "offset=4") {
+				t.Errorf("the log has %s", log.String())
+			}
+			for _, offset := range []int64{0, 4, 6} {
 				if _, err := s.Get(store.Position{Queue: start.Queue, Offset: offset}); !errors.Is(err, store.ErrExpired) {
 					t.Errorf("Get of offset %d returned %v", offset, err)
 				}
@@ -230,6 +240,7 @@ func TestReadOfOtherTopics(t *testing.T) {
 		f := startSingleQueues(t, 1)
 		f.Topics["fallback"] = 1
 		s, sink := startReader(t, f, Options{DefaultTopic: "fallback", StaticFirstTopics: []string{"t"}})
+		s.linger()
 		queues := s.Queues("t/#")
 		for _, queue := range []string{"t/0", "fallback/0"} {
 			write(f.Brokers[0], queue, fromNode("a.b/c", "x"))
@@ -248,6 +259,9 @@ func TestReadOfOtherTopics(t *testing.T) {
 		testutil.Must(t, s.Close())
 		if _, _, _, err := s.Read(store.Position{Queue: queues[0], Offset: 1}, queryFor("t/#"), 1); !errors.Is(err, store.ErrClosed) {
 			t.Errorf("a read after Close returned %v", err)
+		}
+		if _, err := s.Watch("t/#"); !errors.Is(err, store.ErrClosed) {
+			t.Errorf("a watch after Close returned %v", err)
 		}
 	})
 }
@@ -277,5 +291,38 @@ func TestExpiredMessagesLeaveTheIndex(t *testing.T) {
 
 		s.source.TrimIndex()
 		testutil.Eventually(t, "the file is deleted", func() bool { return s.IndexBytes() == 0 })
+	})
+}
+
+// While a node cannot search for the original of a resend, it neither delivers nor skips it.
+func TestResendWaitsForTheSearchForItsOriginal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const codeMinOffset = 31
+		f := startSingleQueues(t, 1)
+		b := f.Brokers[0]
+		var isFailing atomic.Bool
+		b.Hook = func(r *remotingtest.Request) bool {
+			fails := isFailing.Load() && r.Code == codeMinOffset
+			if fails {
+				r.Reply(1, "system error", nil, nil)
+			}
+			return fails
+		}
+		s, sink := startReader(t, f, Options{})
+		original := fromNode("t/a", "once")
+		write(b, "t/0", original, resendOf(original), fromNode("t/a", "last"))
+		start := store.Position{Queue: s.queue(t, "t/a").Key}
+
+		isFailing.Store(true)
+		recs, next, _, err := s.Read(start, queryFor("t/#"), 1000)
+		if len(recs) != 1 || next != 1 || err != nil {
+			t.Errorf("the read returned %v, the offset %d and %v", keysOf(recs), next, err)
+		}
+		s.watch(t, "t/#")
+		write(b, "t/0", resendOf(original), resendOf(fromNode("t/a", "new")))
+		testutil.Eventually(t, "the tailer fails", func() bool { return len(s.ReadDelays()) > 0 })
+
+		isFailing.Store(false)
+		sink.expect("new")
 	})
 }

@@ -146,6 +146,9 @@ func TestNewTailerWaitsForTheStoppedOne(t *testing.T) {
 			watched <- err
 		}()
 		testutil.WhenIdle(t, "the watch waits for the sink", func() bool { return len(watched) == 0 })
+		if err := s.source.AwaitEnd("t"); !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("AwaitEnd returned %v before tailing had begun", err)
+		}
 
 		close(release)
 		testutil.Must(t, testutil.Receive(t, watched))
