@@ -118,7 +118,7 @@ func TestOrderHoldsWhenAnotherNodeFailsOver(t *testing.T) {
 	})
 }
 
-// delayPulls makes a broker answer the pulls of queue 0 late, with all messages that it has by then.
+// delayPulls makes a broker answer the pulls of queue 0 late, with all messages that it has then.
 func delayPulls(b *testkit.FakeBroker) (delay *atomic.Int64) {
 	delay = new(atomic.Int64)
 	var delayed sync.Map

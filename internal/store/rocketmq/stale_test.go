@@ -43,7 +43,7 @@ func TestSupersededMessagesAreRefused(t *testing.T) {
 
 			s.awaitNothingPending(t)
 			expectPayloads(t, f.Brokers[0], c.want)
-			// A takeover is not reported as a fault, so it would hide the loss of the QoS 0 message.
+			// A takeover is not reported as a fault, so it would hide the lost QoS 0 message.
 			if err := refused.Wait(1)[0].Err; !errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrTakenOver) {
 				t.Errorf("the waiting message completed with %v", err)
 			}
