@@ -94,6 +94,25 @@ func TestShareLeavesRoomForOthers(t *testing.T) {
 	})
 }
 
+func TestWritesBeyondAShare(t *testing.T) {
+	onSharedDisk(t, local.Options{}, func(d *device) {
+		d.hoard("pump")
+		w := newAnswers()
+		if n := d.AppendBatch([]store.Message{*messageOf("pump"), *messageOf("pump")}, w, 0); n != 1 {
+			d.Fatalf("the store took %d messages of a batch", n)
+		}
+		d.expectShareError((<-w).Err)
+		d.expectShareError(d.try(retainedOf("pump", 0, 1)))
+
+		// Neither a birth message nor an operator's import is held against the user.
+		birth := retainedOf("pump", 0, 1)
+		birth.Birth, birth.WillID = true, 1
+		d.expectAccepted(birth, 1)
+		_, err := store.Await(func(done store.Completion) { d.SetRetained(retainedOf("pump", 1, 1), done, 0) })
+		testutil.Must(d.T, err)
+	})
+}
+
 func TestShareOfThreeUsers(t *testing.T) {
 	onSharedDisk(t, local.Options{}, func(d *device) {
 		for _, user := range []string{"pump", "valve", ""} {

@@ -3,11 +3,13 @@ package local_test
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // A small QoS 0 message is passed to the sink without a copy if LendBytes allows it. Otherwise the
@@ -36,4 +38,29 @@ func TestLendBytes(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+// Later batches reuse the memory of a delivered one. They must not change a record that the sink
+// may keep without a copy.
+func TestLoggedRecordsThatAreNotLent(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{LendBytes: 1000}, func(d *device) {
+		var kept []store.Record
+		d.Start(store.Events{Records: func(batch []store.Record) { kept = append(kept, batch...) }})
+		var want [][]byte
+		for range 5 {
+			for _, k := range []struct{ qos, size int }{{2, 100}, {1, 1001}, {1, 2 * store.MaxLentPayload}} {
+				payload := bytes.Repeat([]byte{byte(len(want) + 1)}, k.size)
+				_, err := publish(d.Store, &store.Message{Topic: "t", QoS: byte(k.qos), Payload: payload})
+				testutil.Must(d.T, err)
+				synctest.Wait()
+				want = append(want, payload)
+			}
+		}
+
+		for i := range want {
+			if !bytes.Equal(kept[i].Payload, want[i]) {
+				d.Errorf("message %d, with QoS %d and %d bytes, has changed", i, kept[i].QoS, len(want[i]))
+			}
+		}
+	})
 }

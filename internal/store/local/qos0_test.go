@@ -1,6 +1,7 @@
 package local_test
 
 import (
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -36,14 +37,18 @@ func (d *deliveries) record(batch []store.Record) {
 	}
 }
 
-// put retains the message if its topic is "state".
 func (d *deliveries) put(client, name string, qos byte, payload string) {
-	m := store.Message{
+	m := messageFrom(client, name, qos, payload)
+	d.Append(&m, nil, 0)
+	clear(m.Payload)
+}
+
+// messageFrom returns a message that is retained if its topic is "state".
+func messageFrom(client, name string, qos byte, payload string) store.Message {
+	return store.Message{
 		Topic: name, QoS: qos, Retain: name == "state", Payload: []byte(payload),
 		Origin: store.OriginOf(client), Publisher: store.NewPublisher(client, ""),
 	}
-	d.Append(&m, nil, 0)
-	clear(m.Payload)
 }
 
 func (d *deliveries) expect(want string) (recs []store.Record) {
@@ -116,6 +121,13 @@ func TestPublisherWaitsWhenTooMuchIsHeld(t *testing.T) {
 		d.put("sensor", "t", 0, "other")
 		d.EndBatch(nil)
 		d.expect("other a b c d")
+
+		// The delivered messages no longer count against the limit.
+		d.BeginBatch()
+		d.put("gate", "t", 1, "e")
+		d.put("gate", "t", 0, "f"+strings.Repeat(" ", 600<<10))
+		d.EndBatch(nil)
+		d.expect("e f")
 	})
 }
 
@@ -126,5 +138,85 @@ func TestHeldQoS0EndsTheCommitDelay(t *testing.T) {
 		d.expect("other")
 		d.put("gate", "t", 0, "b")
 		d.expect("a b")
+	})
+}
+
+func TestHeldQoS0WaitsOnlyForItsOwnPublisher(t *testing.T) {
+	withPipeline(t, local.Options{}, func(p *pipeline) {
+		finishSync := p.block(logSync)
+		p.put("ann", "t", 1, "a")
+		synctest.Wait()
+		p.put("bob", "t", 1, "c")
+		p.put("cat", "t", 1, "e")
+		p.put("cat", "t", 0, "f")
+		p.put("bob", "t", 0, "d")
+		p.put("ann", "t", 0, "b")
+		p.expect("")
+
+		finishSync()
+		p.expect("a b c d e f")
+	})
+}
+
+// The sink is already busy with the batch that the QoS 0 messages must follow.
+func TestQoS0DuringADelivery(t *testing.T) {
+	t.Run("needs no further batch", func(t *testing.T) {
+		withPipeline(t, local.Options{}, func(p *pipeline) {
+			finishDelivery := p.block(slowDelivery)
+			p.put("gate", "slow", 1, "a")
+			synctest.Wait()
+			go p.put("gate", "t", 0, "b")
+			p.expect("")
+
+			finishDelivery()
+			p.expect("a b")
+		})
+	})
+	t.Run("does not overtake a retained one", func(t *testing.T) {
+		withPipeline(t, local.Options{}, func(p *pipeline) {
+			finishDelivery := p.block(slowDelivery)
+			p.put("gate", "slow", 1, "a")
+			synctest.Wait()
+			finishSync := p.block(logSync)
+			p.put("gate", "state", 0, "b")
+			finishDelivery()
+			p.expect("a")
+
+			p.put("gate", "t", 0, "c")
+			p.expect("")
+			finishSync()
+			p.expect("b c")
+		})
+	})
+}
+
+func TestQoS0KeepsItsFields(t *testing.T) {
+	withDeliveries(t, local.Options{}, func(d *deliveries) {
+		d.Start(store.Events{Records: d.record, NextSubscription: func() uint64 { return 42 }})
+		send := func() {
+			m := messageFrom("gate", "t", 0, "b")
+			m.Expires, m.Forward = 1<<50, []byte{1, 1}
+			d.Append(&m, nil, 0)
+			clear(m.Forward)
+		}
+		want := store.Record{
+			Position: store.Position{Offset: -1}, Topic: "t", Payload: []byte("b"), Expires: 1 << 50, Forward: []byte{1, 1},
+			Origin: store.OriginOf("gate"), Publisher: store.NewPublisher("gate", ""),
+		}
+		send()
+		if got := d.expect("b"); !reflect.DeepEqual(got, []store.Record{want}) {
+			d.Errorf("got %+v, want %+v", got, want)
+		}
+
+		// A held message also says which subscriptions are newer, and must not get it.
+		d.BeginBatch()
+		d.put("gate", "t", 1, "a")
+		send()
+		d.EndBatch(nil)
+		got := d.expect("a b")
+		want.NextSubscription, want.Order.LogOffset = 42, d.Next(0)
+		if len(got) == 2 && !reflect.DeepEqual(got[1], want) {
+			d.Errorf("got %+v, want %+v", got[1], want)
+		}
 	})
 }

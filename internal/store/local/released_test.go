@@ -131,7 +131,15 @@ func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
 		return versions
 	}
 	before := appendAndListVersions(store.Publisher{})
-	appendAndListVersions(store.Publisher{Client: "c"})
+
+	// The publisher need not be in the last record of its batch.
+	s.BeginBatch()
+	s.Append(&store.Message{Topic: "t", QoS: 1, Publisher: store.Publisher{Client: "c"}}, nil, 0)
+	s.Append(&store.Message{Topic: "t", QoS: 1}, nil, 0)
+	s.EndBatch(nil)
+	if got := appendAndListVersions(store.Publisher{}); string(got) != "\x02\x03" {
+		t.Errorf("the segments have the versions %v after a mixed batch", got)
+	}
 	if after := appendAndListVersions(store.Publisher{Client: "c"}); string(before) != "\x02" || string(after) != "\x02\x03" {
 		t.Errorf("the segments have the versions %v before the first publisher, and %v afterward", before, after)
 	}

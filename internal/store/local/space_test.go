@@ -31,8 +31,9 @@ var noise = sync.OnceValue(func() []byte {
 type device struct {
 	*testing.T
 	*local.Store
-	disk *crashfs.FS
-	opts local.Options
+	disk  *crashfs.FS
+	opts  local.Options
+	hooks *diskHooks // may be nil
 
 	mu      sync.Mutex
 	dropped map[string]int64 // by recipient and cause
@@ -56,6 +57,9 @@ func onDisk(t *testing.T, disk *crashfs.FS, size int64, opts local.Options, test
 func (d *device) open() {
 	d.Helper()
 	d.opts.Dir, d.opts.FS, d.opts.RecentBytes = "data", d.disk, -1
+	if d.hooks != nil {
+		d.opts.FS = hookedDisk{d.disk, d.hooks}
+	}
 	var err error
 	d.Store, err = local.Open(d.opts)
 	testutil.Must(d.T, err)

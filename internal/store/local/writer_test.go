@@ -2,6 +2,8 @@ package local
 
 import (
 	"bytes"
+	"errors"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,6 +48,31 @@ func TestWritesOfOneBatch(t *testing.T) {
 		want = append(want, zeroBlock[:k.zeros]...)
 		if !bytes.Equal(f.data, want) || len(f.sizes) != k.writes+min(k.zeros, 1) {
 			t.Errorf("%+v: the writes had the sizes %v, or the wrong content", k, f.sizes)
+		}
+	}
+}
+
+// lossyFile reports a lost write to one sync only, as Linux does.
+type lossyFile struct {
+	vfs.File
+	reported bool
+}
+
+func (f *lossyFile) SyncData() error {
+	if f.reported {
+		return nil
+	}
+	f.reported = true
+	return syscall.EIO
+}
+
+// The sync that ends a segment may have waited for one in the background, and so begin before the
+// store has noticed that one's failure.
+func TestSyncAfterAFailedSyncFails(t *testing.T) {
+	w := writer{segment: new(segment), file: new(lossyFile), end: 1, syncs: newDurations(), latency: new(latency)}
+	for i := range 2 {
+		if err := w.sync(); !errors.Is(err, syscall.EIO) {
+			t.Errorf("sync %d returned %v", i+1, err)
 		}
 	}
 }
