@@ -247,6 +247,12 @@ func (s *Store) publishBatch(b *batch) {
 // makeVisible makes a committed batch visible to Load and Read.
 func (s *Store) makeVisible(b *batch) error {
 	defer s.latency.end(s.latency.begin(updatingView))
+
+	// b may have been written before the view failed on an earlier batch. Readers and subscribers
+	// would then get b, and skip the messages of that batch.
+	if err := s.failure.get(); err != nil && s.next.Load() < b.first {
+		return err
+	}
 	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
 		return s.fail("update the view", err)
 	}

@@ -131,6 +131,36 @@ func TestErrorInTheBackgroundFailsTheStore(t *testing.T) {
 	}
 }
 
+// The log may already hold the next batch when the view fails. Subscribers must not get that batch
+// without the one before it.
+func TestNothingOvertakesABatchThatTheViewHasFailed(t *testing.T) {
+	withPipeline(t, local.Options{}, func(p *pipeline) {
+		p.put("gate", "state", 1, "old"+strings.Repeat(" ", 200<<10))
+		p.expect("old")
+		testutil.Must(p.T, p.Close())
+		p.opts.ViewBytes = 64 << 10 // too little to cache the old message
+		p.reopen()
+
+		finishDelivery := p.stallFinisher()
+		first, second := p.submit("state", "c"), p.submit("t", "d")
+		p.hooks.fail(tableRead, syscall.EIO)
+		finishDelivery()
+		p.expect("a b")
+		for _, w := range []store.Waiter{first, second} {
+			if err := w.Wait(); !errors.Is(err, store.ErrFailed) {
+				p.Errorf("an append returned %v", err)
+			}
+		}
+
+		_ = p.Close() // the store has failed
+		p.hooks.on(tableRead, nil)
+		p.reopen()
+		if got := count(p.T, p.Store); got != 5 {
+			p.Errorf("the log has %d of 5 messages", got)
+		}
+	})
+}
+
 // Recovery has to write too, so a batch that has filled the disk gives its space back.
 func TestBatchThatFillsTheDiskIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
