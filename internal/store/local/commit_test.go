@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -190,6 +191,64 @@ func TestSegmentsOfAQuietStore(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Damage asks for a new segment. A second one at the same offset would replace the first, and name
+// itself as its predecessor.
+func TestEmptySegmentIsNotClosed(t *testing.T) {
+	withPipeline(t, local.Options{RetentionTime: 20 * time.Second}, func(p *pipeline) {
+		damaged := (<-p.submit("t", "a")).At
+		finishSync := p.block(logSync)
+		p.pass(7 * time.Second) // the first segment is being closed because of its age
+		overwrite(p.T, p.disk, firstSegment, p.Stats().LogBytes-1, 1)
+		if _, err := p.Get(damaged); !errors.Is(err, store.ErrCorrupt) {
+			p.Fatalf("Get returned %v", err)
+		}
+
+		finishSync()
+		synctest.Wait()
+		testutil.Must(p.T, p.submit("t", "b").Wait())
+		p.crash()
+		if got, missed := readThrough(p.T, p.Store, 0); len(got) != 1 || missed != 1 {
+			p.Errorf("read %v and missed %d offsets", got, missed)
+		}
+	})
+}
+
+// Without gathering, the first message of each window would start a sync that the others just miss.
+func TestWindowOfAPublisherSharesASync(t *testing.T) {
+	withPipeline(t, local.Options{}, func(p *pipeline) {
+		const window, rounds = 10, 60
+		p.hooks.on(logSync, func() error {
+			<-time.After(10 * time.Millisecond)
+			return nil
+		})
+		before, acks := p.syncs(), make(store.Waiter, window)
+		for i := range window * rounds {
+			if i >= window {
+				testutil.Must(p.T, acks.Wait())
+			}
+			<-time.After(50 * time.Microsecond) // the publisher's own work
+			p.Append(&store.Message{Topic: "t", QoS: 1}, acks, 0)
+		}
+		if got := p.syncs() - before; got > rounds*3/2 {
+			p.Errorf("%d windows took %d syncs", rounds, got)
+		}
+	})
+}
+
+// Another program can fill the disk at any time. What the view holds in memory must then fit into
+// the ballast.
+func TestViewCanBeFlushedOnAFullDisk(t *testing.T) {
+	onDisk(t, crashfs.WithoutCrashes(), 16<<20, local.Options{SegmentSize: 4 << 20}, func(d *device) {
+		for i := range 24 {
+			_, err := publish(d.Store, &store.Message{Topic: client(i), QoS: 1, Retain: true, Payload: noise()})
+			testutil.Must(d.T, err)
+			synctest.Wait()
+		}
+		d.fillByOthers()
+		testutil.Must(d.T, d.Close())
+	})
 }
 
 func TestStalledDiskIsReported(t *testing.T) {

@@ -182,6 +182,25 @@ func TestBatchThatFillsTheDiskIsRemoved(t *testing.T) {
 	})
 }
 
+// Writes to a deleted file succeed, so the store has to watch whichever segment it is writing.
+func TestLastSegmentDisappears(t *testing.T) {
+	for name, size := range map[string]int{"from an earlier run": 1, "from this run": 5000} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			o := local.Options{Dir: t.TempDir(), SegmentSize: 4096, DiskReserve: -1, MaxIndexBytes: -1}
+			testutil.Must(t, mustOpen(t, o).Close())
+			s := mustOpen(t, o)
+			testutil.Must(t, appendOne(s, size))
+
+			segments := filesIn(vfs.Default, filepath.Join(o.Dir, local.LogDir))
+			testutil.Must(t, os.Remove(segments[len(segments)-1]))
+			testutil.Receive(t, s.Failed())
+			if !strings.Contains(s.Err().Error(), "was deleted, moved or replaced") {
+				t.Errorf("the error is %v", s.Err())
+			}
+		})
+	}
+}
+
 func TestIsWorthOpening(t *testing.T) {
 	for _, k := range []struct {
 		failed, now error // of the last attempt, and of the disk

@@ -47,6 +47,9 @@ func FuzzMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
+		if len(p.rec.Topic) != int(topicLen) {
+			t.Errorf("a body without its topic of %d bytes was accepted", topicLen)
+		}
 		if p.rec.Topic != topic {
 			t.Errorf("messageTopic returned %q, but parseMessage returned %q", topic, p.rec.Topic)
 		}

@@ -167,6 +167,29 @@ func TestReadErrorAtEveryStepOfRecovery(t *testing.T) {
 	}
 }
 
+// A broker must not start to accept clients on a store that has already failed.
+func TestOpenReportsEveryFailedSync(t *testing.T) {
+	l := newShortLog(t)
+	for n, reached := int32(1), true; reached; n++ {
+		var syncs atomic.Int32
+		disk := hookedDisk{copyWith(t, l.disk, 0, nil), new(diskHooks)}
+		disk.hooks.on(logSync, func() error {
+			if syncs.Add(1) == n {
+				return syscall.EIO
+			}
+			return nil
+		})
+		s, err := local.Open(l.options(disk))
+		reached = syncs.Load() >= n
+		if errors.Is(err, syscall.EIO) != reached {
+			t.Errorf("with a fault in sync %d of %d, Open returned %v", n, syncs.Load(), err)
+		}
+		if err == nil {
+			_ = s.Close() // may meet the fault
+		}
+	}
+}
+
 func TestTornWriteIsLoggedOnce(t *testing.T) {
 	l := newShortLog(t)
 	tear := func(b []byte) []byte { return append(b, "torn"...) }
