@@ -41,7 +41,7 @@ type scanner struct {
 	buf    []byte
 	bufPos int64 // file position of the start of buf
 	ahead  int   // size of the next read
-	bytes  int64 // total bytes read from files
+	bytes  int64 // total bytes read from files, by which callers limit their work
 	marks  marks // cached index entry of the last seek
 }
 
@@ -176,7 +176,7 @@ func (r *scanner) eachIntact(from int64, visit func(h *header, body []byte) erro
 // peek returns the header of the next record, or io.EOF at the end.
 func (r *scanner) peek() (h header, err error) {
 	for r.file == nil || r.offset >= min(r.segs.end(r.seg, r.end), r.end) {
-		if (r.file != nil && r.seg+1 == len(r.segs)) || r.offset >= r.end {
+		if r.offset >= r.end { // the last segment reaches up to r.end, so any other has a successor
 			return h, io.EOF
 		}
 		if err := r.open(r.seg + 1); err != nil {
@@ -240,18 +240,22 @@ func (r *scanner) header() (h header, err error) {
 
 // fill returns n bytes from the current file position. They are valid until the next call.
 func (r *scanner) fill(n int) ([]byte, error) {
-	if from := r.pos - r.bufPos; len(r.buf) > 0 && from >= 0 && from+int64(n) <= int64(len(r.buf)) {
+	from := r.pos - r.bufPos
+	isBuffered := from >= 0 && from+int64(n) <= int64(len(r.buf))
+	if isBuffered {
 		return r.buf[from : from+int64(n)], nil
 	}
 	if r.pos+int64(n) > r.size {
 		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.size))
 	}
+
 	ahead := min(max(r.ahead, minReadAhead), scanChunk)
 	r.ahead = 2 * ahead
 	want := int(min(int64(max(n, ahead)), r.size-r.pos))
 	if cap(r.buf) < want {
 		r.buf = make([]byte, want)
 	}
+
 	got, err := r.file.ReadAt(r.buf[:want], r.pos)
 	if got < n && kv.IsUnreadable(err) { // the bad block may be in the part that was read ahead
 		got, err = r.file.ReadAt(r.buf[:n], r.pos)
@@ -261,6 +265,7 @@ func (r *scanner) fill(n int) ([]byte, error) {
 	if got >= n {
 		return r.buf[:n], nil
 	}
+
 	r.buf = r.buf[:0]
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.pos+int64(got)))
