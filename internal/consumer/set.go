@@ -95,12 +95,14 @@ func (s *Set) Reload(ctx context.Context, specs []Spec) (changed []string) {
 		}
 		next = append(next, sv)
 	}
+
 	ending := slices.DeleteFunc(slices.Clone(*s.configured.Load()), func(sv *supervisor) bool { return slices.Contains(next, sv) })
 	awaitEnding := func() {
 		for _, sv := range ending {
 			<-sv.stopped
 		}
 	}
+
 	// A renamed consumer collects under its new name before the old one stops, so that no message
 	// falls between them. It connects only afterwards, because it may use the same client ID.
 	for _, sv := range added {
@@ -110,6 +112,8 @@ func (s *Set) Reload(ctx context.Context, specs []Spec) (changed []string) {
 	for _, sv := range ending {
 		sv.cancel()
 	}
+
+	// An edited consumer uses its predecessor's session, so it starts only once that is free.
 	for _, sv := range edited {
 		s.workers.Go(func() {
 			awaitEnding()
@@ -118,6 +122,7 @@ func (s *Set) Reload(ctx context.Context, specs []Spec) (changed []string) {
 	}
 	awaitAll(ctx, ending, func(sv *supervisor) <-chan struct{} { return sv.stopped })
 	awaitAll(ctx, edited, func(sv *supervisor) <-chan struct{} { return sv.tried })
+
 	s.configured.Store(&next)
 	s.ReviewRemoved(ctx)
 	for _, sv := range slices.Concat(ending, added) {

@@ -44,12 +44,15 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	for ; n < len(messages); n++ {
 		m := &messages[n]
 		bound := recordSize(m)
-		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || m.Birth || (m.QoS == 0 && m.Retain) ||
-			store.IsReservedTopic(m.Topic) {
+		isLarge := bound > min(maxSlabRecord, s.opts.MaxRecord)
+		// Each of these has its own rules for disk space, or is written although it has QoS 0.
+		isSpecial := m.Will || m.Birth || (m.QoS == 0 && m.Retain) || store.IsReservedTopic(m.Topic)
+		if isLarge || isSpecial {
 			break
 		}
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))
 	}
+
 	switch {
 	case n < 2:
 	case messages[0].QoS == 0:
@@ -60,6 +63,7 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	case !s.ledger.Usage().Lacks(int64(size+2*inView)) && s.putBatch(messages[:n], size, inView, done, token) == nil:
 		return n
 	}
+
 	s.Append(&messages[0], done, token)
 	return 1
 }
@@ -71,6 +75,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	}
 	s.ledger.Expect(int64(size + inView))
 	now := s.now()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.chargeFor(&messages[0])
@@ -79,6 +84,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	if err != nil {
 		return err
 	}
+
 	first := s.assignOffsetsLocked(b, len(messages))
 	for i := range messages {
 		f := layOutMessage(&messages[i])
@@ -86,10 +92,13 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 		rec := b.allocate(int(f.h.size()))
 		f.write(rec, &messages[i], s.salt)
 		b.add(rec, nil, 0)
+		// A QoS 0 message must follow its publisher's last message, and a retained one also the
+		// retained messages of its topic.
 		if messages[i].Retain || i == len(messages)-1 {
 			s.noteEndLocked(&messages[i], f.h.offset+1)
 		}
 	}
+
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
 	s.noteAppendLocked(done, len(messages))
@@ -148,13 +157,15 @@ func (s *Store) preparePut(f *messageLayout, m *store.Message) {
 func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
 	n := int(f.h.size())
 	var c charge
-	if f.h.kind == kindMessage && !m.Birth { // any other is imported, or has passed RoomToRetain
+	// Any other message is imported, or RoomToRetain has already checked its user's share.
+	if f.h.kind == kindMessage && !m.Birth {
 		c = s.chargeFor(m)
 	}
 	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n), &c)
 	if err != nil {
 		return err
 	}
+
 	f.h.offset = s.assignOffsetsLocked(b, 1)
 	rec := b.allocate(n)
 	f.write(rec, m, s.salt)
@@ -235,9 +246,13 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 			return nil, s.refuse
 		}
 		b := s.pending
-		if len(b.items) == 0 || (int64(b.size+n) <= s.opts.BatchBytes && len(b.items) < maxPendingItems) {
+		fits := int64(b.size+n) <= s.opts.BatchBytes && len(b.items) < maxPendingItems
+		if fits || len(b.items) == 0 { // a record that fits into no batch gets one to itself
 			return b, nil
 		}
+
+		// The caller may be an event loop, whose other connections must not wait too. A full batch
+		// gains nothing from the commit delay.
 		s.waits.Add(1)
 		s.opts.BeforeWait()
 		s.hurryLocked()

@@ -32,7 +32,11 @@ func (s *Store) EndBatch(caller store.DiskWaiter) {
 	if !s.isDueLocked() {
 		return
 	}
-	if !s.committing && !s.closing && s.unfinished.Load() == 0 && !s.isForCommitterLocked() {
+
+	// The committer may be starting a segment without a batch, and the finisher may have batches
+	// that this one must not overtake. At shutdown, the committer is about to take the batch.
+	isIdle := !s.committing && s.unfinished.Load() == 0
+	if isIdle && !s.closing && !s.isForCommitterLocked() {
 		b := s.takeBatchLocked()
 		s.mu.Unlock()
 		s.commitInline(b, caller)
@@ -40,6 +44,8 @@ func (s *Store) EndBatch(caller store.DiskWaiter) {
 		s.mu.Lock()
 		s.committing = false
 	}
+
+	// The committer has ignored any signal that came during the commit.
 	if s.hasWorkLocked() || s.closing {
 		s.work.Signal()
 	}
@@ -91,6 +97,7 @@ func (s *Store) commit() {
 		if b == nil && reqs == 0 {
 			return
 		}
+
 		if reqs&requestRoll != 0 || (reqs&requestRollIfOld != 0 && s.isOld()) {
 			s.failOnWriteError(s.rollNow())
 		}
@@ -100,6 +107,9 @@ func (s *Store) commit() {
 		if reqs&requestSync != 0 {
 			s.syncInBackground()
 		}
+
+		// Finishing b here saves a wake-up. With an earlier batch unfinished, that would break the
+		// order, and with a later record pending, it would delay the next sync.
 		switch {
 		case b == nil:
 		case s.unfinished.Load() == 1 && s.tail.Load() == b.next():
@@ -184,15 +194,19 @@ func (s *Store) commitBatch(b *batch) error {
 			return s.fail("start a new segment", err)
 		}
 	}
+
 	fillLimit := s.ledger.Sizes().Segment
 	// The room that the users' shares leave on a small disk can be less than the zeros.
-	if u := s.ledger.Usage(); !u.MayPreallocate(maxZeros) || (s.opts.IsolateUsers && u.IsNearReserve(maxZeros)) {
+	u := s.ledger.Usage()
+	sharesAreTight := s.opts.IsolateUsers && u.IsNearReserve(maxZeros)
+	if !u.MayPreallocate(maxZeros) || sharesAreTight {
 		fillLimit = 0
 	}
 	began := time.Now()
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {
 		return s.fail("write the log", err)
 	}
+
 	if !s.opts.NoSync {
 		s.beginGathering(b, began)
 	}
@@ -256,12 +270,17 @@ func (s *Store) makeVisible(b *batch) error {
 	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
 		return s.fail("update the view", err)
 	}
+
 	s.view.appliedBytes.Add(b.viewBytes)
 	s.recent.add(b)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)
 	s.onVisible.wakeWaiters()
-	if b.segment != s.visibleSegment || s.view.unflushedBytes() > s.ledger.Sizes().MaxUnflushed() {
+
+	// A flush per segment limits the replay after a crash. A flush that has outgrown the ballast
+	// would fail the store if another program filled the disk.
+	startsSegment := b.segment != s.visibleSegment
+	if startsSegment || s.view.unflushedBytes() > s.ledger.Sizes().MaxUnflushed() {
 		s.visibleSegment = b.segment
 		s.flushSoon()
 	}

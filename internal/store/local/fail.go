@@ -91,6 +91,6 @@ func probeDisk(fsys vfs.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(zeroBlock[:])
+	_, err = f.Write(zeroBlock[:]) // a full disk may still have room for an empty file
 	return errors.Join(err, f.Sync(), f.Close(), fsys.Remove(path))
 }

@@ -172,6 +172,7 @@ func (s *Store) open() (err error) {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
+
 	s.opts.Step("check the log and its view")
 	err = removeLeftover(fs, s.dir.path(snapshotDir))
 	if err != nil { // left by a crash
@@ -186,6 +187,7 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
+
 	repair := repairer{repairEnv: repairEnv{
 		dir: s.dir, opts: &s.opts, damage: s.damage, ledger: s.ledger, wall: s.clock.Wall, writeCompaction: s.compactions.Write,
 	}}
@@ -193,12 +195,13 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.opts.Step("open the topic index and check the disk space")
 	err = s.openKept()
 	if err != nil {
 		return err
 	}
-	s.delivered.Store(s.next.Load())
+	s.delivered.Store(s.next.Load()) // the records of earlier runs never go to the sink
 	s.surveyor.view, s.surveyor.topics, s.surveyor.now, s.surveyor.maxBytes = s.view, &s.topics, s.now, s.opts.SurveyBytes
 	s.reclaimer = newReclaimer(s)
 	if err := s.openIndexes(); err != nil {
@@ -207,13 +210,15 @@ func (s *Store) open() (err error) {
 		s.log.Error("failed to open the topic index; continuing without it", "err", err,
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}
-	s.anchorSegment(s.writer.segment)
+
+	s.anchorSegment(s.writer.segment) // recovery has not done that if it continues a segment
 	anchors := []*kv.Anchor{kv.NewAnchor(fs, s.dir.path(LockFile)), kv.NewAnchor(fs, s.dir.path(ViewDir))}
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.logSlowDisk)
 	s.tasks.Go(s.housekeep)
+
 	err = s.beginRun()
 	if err == nil {
 		err = repair.finish(s, s.view)
@@ -228,6 +233,7 @@ func (s *Store) open() (err error) {
 		s.stopTasks()
 		return err
 	}
+
 	if s.opts.IsolateUsers {
 		s.guessShares()
 	}

@@ -56,15 +56,20 @@ func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
 	s.sawRetained.Store(true)
 	f, class := layOutMessage(m), s.classOfMessage(m)
 	s.preparePut(&f, m)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.putLocked(&f, m, class, nil, 0); err != nil {
 		return false, err
 	}
+
 	end := s.findEndLocked(m)
 	if end <= s.delivered.Load() {
 		return false, nil
 	}
+
+	// It is too late to join the batch that the sink is busy with, so m follows its own record. If
+	// the stream still ended at that batch, the publisher's next QoS 0 message would overtake m.
 	if end <= s.held.taken {
 		end = f.h.offset + 1
 	}

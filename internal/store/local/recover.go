@@ -73,6 +73,7 @@ func (s *Store) recoverLog(list segments) error {
 	if err := kv.SyncDir(s.opts.FS, s.dir.path(LogDir)); err != nil {
 		return err
 	}
+
 	s.salt = list[0].salt
 	s.segs.Store(&list)
 	last := list[len(list)-1]
@@ -87,6 +88,7 @@ func (s *Store) recoverLog(list segments) error {
 		s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
 			"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", t.torn)
 	}
+
 	if err := s.writer.repairTail(s.opts.FS, last, t); err != nil {
 		return err
 	}
@@ -98,6 +100,9 @@ func (s *Store) recoverLog(list segments) error {
 	if err := s.replay(list, t.offset); err != nil {
 		return err
 	}
+
+	// With Options.NoSync, the view can reflect records that the log has lost. Sessions may have
+	// read past those offsets, and would skip new messages that got them again.
 	end := t.offset
 	if ahead := s.view.state.next; ahead > end {
 		s.log.Warn("acknowledged records are missing from the end of the log", "lost", ahead-end, "from_offset", end,
@@ -112,8 +117,9 @@ func (s *Store) recoverLog(list segments) error {
 		s.writer.durable.Store(end)
 		s.writer.end = end
 	}
+
 	s.tail.Store(end)
-	s.next.Store(end)
+	s.next.Store(end) // the topic index is verified against it before the first batch sets it
 	return nil
 }
 

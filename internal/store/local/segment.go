@@ -59,6 +59,8 @@ type segment struct {
 	unreadableSince time.Time                  // guarded by DamageTracker.turn
 }
 
+// follows reports whether s continues prev. Readers take the end of prev from s, so an end outside
+// these bounds would give one offset to two records, or hide the records of prev.
 func (s *segment) follows(prev *segment) bool {
 	return s.prevBase == prev.base && s.prevEnd >= prev.base && s.prevEnd <= s.base
 }

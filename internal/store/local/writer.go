@@ -193,10 +193,14 @@ func (s *Store) isOld() bool {
 // finisher with an empty batch.
 func (s *Store) rollNow() error {
 	defer s.latency.end(s.latency.begin(committing))
-	if s.failure.get() != nil || s.writer.segment.size.Load() <= segmentHeader {
+	w := &s.writer
+	// The segment may have been replaced since the request. The successor of an empty segment
+	// would have the same name, and the next startup would refuse the log.
+	isEmpty := w.segment.size.Load() <= segmentHeader
+	if s.failure.get() != nil || isEmpty {
 		return nil
 	}
-	w := &s.writer
+
 	if err := s.roll(w.end); err != nil {
 		return err
 	}
@@ -211,10 +215,15 @@ func (s *Store) rollNow() error {
 const maxUnsynced = 4 << 20
 
 // syncInBackground starts a sync of the records that were acknowledged without one. Writes continue
-// in the meantime.
+// in the meantime. A log that has failed is left alone, because a broken disk can take minutes to
+// answer, and Close would have to wait for that before the store could be opened again.
 func (s *Store) syncInBackground() {
 	w := &s.writer
-	if end := w.end; s.failure.get() == nil && w.durable.Load() < end && w.syncing.TryLock() {
+	end := w.end
+	needsSync := s.failure.get() == nil && w.durable.Load() < end
+
+	// If the previous sync is still running, the next request covers these records.
+	if needsSync && w.syncing.TryLock() {
 		w.unsynced = 0
 		s.tasks.Go(func() { s.failOnWriteError(w.syncAndUnlock(end)) })
 	}
