@@ -23,7 +23,7 @@ type appendOutcome struct {
 
 // appendVaried appends ordinary messages with each kind of special one between them.
 func appendVaried(t *testing.T, qos byte, write func(*local.Store, answers, ...store.Message)) (o appendOutcome) {
-	runPipeline(t, local.Options{MaxRecord: 2000, RetentionBytes: 1 << 20}, func(p *pipeline) {
+	runPipeline(t, local.Options{MaxRecord: 2000}, func(p *pipeline) {
 		var messages []store.Message
 		for i, edit := range []func(*store.Message){
 			func(*store.Message) {},
@@ -101,6 +101,19 @@ func TestFirstRetainedMessageCountsAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A QoS 0 message needs no disk space unless it is retained. The publisher of a retained one has to
+// learn that it was not stored.
+func TestQoS0OnAFullDisk(t *testing.T) {
+	withDeliveries(t, local.Options{DiskReserve: 2 << 30}, func(d *deliveries) {
+		done := newAnswers()
+		appendAll(d.Store, done, messageFrom("gate", "t", 0, "a"), messageFrom("gate", "state", 0, "b"))
+		if got := done.take(); len(got) != 2 || got[0].Err != nil || !errors.Is(got[1].Err, store.ErrFull) {
+			d.Errorf("the answers are %v", got)
+		}
+		d.expect("a")
+	})
 }
 
 // A length that does not fit into its field would make the record decode as a different message.
