@@ -113,7 +113,7 @@ func (s *Set) Reload(ctx context.Context, specs []Spec) (changed []string) {
 		sv.cancel()
 	}
 
-	// An edited consumer uses its predecessor's session, so it starts only once that is free.
+	// An edited consumer needs its predecessor's session, and maybe another's client ID.
 	for _, sv := range edited {
 		s.workers.Go(func() {
 			awaitEnding()

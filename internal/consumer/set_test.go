@@ -42,10 +42,12 @@ func (r *remote) Serve(ctx context.Context, a *consumer.Attachment) error {
 func TestSuccessorTakesOverWithoutOverlapOrGap(t *testing.T) {
 	for change, k := range map[string]struct {
 		name    string
+		others  []consumer.Spec // configured beside the predecessor
 		changed []string
 	}{
-		"rename": {"other", []string{"webhook/app", "webhook/other"}},
-		"edit":   {"app", []string{"webhook/app"}},
+		"rename": {"other", nil, []string{"webhook/app", "webhook/other"}},
+		"edit":   {"app", nil, []string{"webhook/app"}},
+		"merge":  {"other", []consumer.Spec{new(receiver).hook("other", "a")}, []string{"webhook/app", "webhook/other"}},
 	} {
 		simulate(t, change, func(t *testing.T, s *site) {
 			var mu sync.Mutex
@@ -70,7 +72,7 @@ func TestSuccessorTakesOverWithoutOverlapOrGap(t *testing.T) {
 			s.start()
 			s.set.Stop(t.Context())
 			o := consumer.Options{Sessions: s.sessions, Store: slowStore{s.store}, Log: slog.New(slog.DiscardHandler)}
-			s.set = consumer.Start(t.Context(), o, []consumer.Spec{old})
+			s.set = consumer.Start(t.Context(), o, append([]consumer.Spec{old}, k.others...))
 			testutil.Settle(t)
 			if changed := s.set.Reload(t.Context(), []consumer.Spec{successor}); !slices.Equal(changed, k.changed) {
 				t.Errorf("Reload has changed %q, want %q", changed, k.changed)
