@@ -30,7 +30,8 @@ func appendVaried(t *testing.T, qos byte, write func(*local.Store, answers, ...s
 			func(m *store.Message) { m.Expires, m.Forward = 1<<50, []byte{1, 1} },
 			func(m *store.Message) { m.Retain = true },
 			func(m *store.Message) { m.Payload = make([]byte, 3000) },
-			func(m *store.Message) { m.Will, m.Client, m.WillID = true, "gate", 1 }, // does not exist
+			// This will does not exist, so nothing may be stored.
+			func(m *store.Message) { m.Will, m.Client, m.WillID = true, "gate", 1 },
 			func(m *store.Message) { m.Topic = carrier.Topic("run", 1) },
 		} {
 			special := messageFrom("gate", fmt.Sprint("special/", i), qos, "special")
@@ -157,7 +158,8 @@ func TestOnlyWillsOfClientsAreMarked(t *testing.T) {
 			for qos := range byte(2) {
 				will := &store.Will{ID: 1 + uint64(qos), Topic: "t", QoS: qos}
 				testutil.Must(p.T, change(p.Store, &store.Change{Kind: store.Connect, Client: id, Will: will}))
-				_, err := publish(p.Store, &store.Message{Topic: "t", QoS: qos, Payload: []byte("a"), Will: true, Client: id, WillID: will.ID})
+				m := store.Message{Topic: "t", QoS: qos, Payload: []byte("a"), Will: true, Client: id, WillID: will.ID}
+				_, err := publish(p.Store, &m)
 				testutil.Must(p.T, err)
 				p.put("gate", "t", qos, "b")
 				if got := p.expect("a b"); len(got) == 2 && (got[0].Will != want || got[1].Will) {

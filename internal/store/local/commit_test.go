@@ -21,12 +21,14 @@ func TestEventLoopLeavesItsBatchToABusyStore(t *testing.T) {
 		want  string
 	}{
 		"sync": {func(p *pipeline) func() {
-			defer p.submit("t", "a")
-			return p.block(logSync)
+			finish := p.block(logSync)
+			p.submit("t", "a")
+			return finish
 		}, "a c"},
 		"new segment": {func(p *pipeline) func() {
-			defer p.pass(4 * time.Second)
-			return p.block(logSync)
+			finish := p.block(logSync)
+			p.pass(4 * time.Second) // the segment has become old
+			return finish
 		}, "c"},
 		"delivery": {(*pipeline).stallFinisher, "a b c"},
 	} {

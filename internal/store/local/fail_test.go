@@ -213,8 +213,9 @@ func TestIsWorthOpening(t *testing.T) {
 		{failed: syscall.EIO, now: syscall.EIO, op: crashfs.OpWrite},
 		{failed: syscall.EIO, now: syscall.EIO, op: crashfs.OpSync},
 		{failed: syscall.ENOSPC, now: syscall.ENOSPC, op: crashfs.OpWrite},
-		{failed: syscall.EIO, now: syscall.ENOSPC, op: crashfs.OpWrite, want: true}, // the ballast may suffice
-		{failed: syscall.EIO, now: fs.ErrNotExist, op: crashfs.OpMeta, want: true},  // Open creates the directory
+		// Open may draw on the ballast, and creates a missing directory.
+		{failed: syscall.EIO, now: syscall.ENOSPC, op: crashfs.OpWrite, want: true},
+		{failed: syscall.EIO, now: fs.ErrNotExist, op: crashfs.OpMeta, want: true},
 	} {
 		disk := crashfs.New(1)
 		testutil.Must(t, disk.MkdirAll("data", 0o700))

@@ -66,8 +66,8 @@ func (f *lossyFile) SyncData() error {
 	return syscall.EIO
 }
 
-// The sync that ends a segment may have waited for one in the background, and so begin before the
-// store has noticed that one's failure.
+// The sync that ends a segment may be waiting for a background sync. If the background sync fails,
+// the other one begins before the store is marked as failed.
 func TestSyncAfterAFailedSyncFails(t *testing.T) {
 	w := writer{segment: new(segment), file: new(lossyFile), end: 1, syncs: newDurations(), latency: new(latency)}
 	for i := range 2 {
