@@ -326,7 +326,7 @@ func sortByKey(list []*chain) []*chain {
 // queue is not ready, and it deletes the chain if there is nothing left to do. mu must be held.
 func (w *writer) advance(ch *chain, e *effects) {
 	// In both cases, the base for the next record is not known yet.
-	if ch.inFlight != nil || !w.local[ch.q].ready {
+	if ch.inFlight != nil || !w.local[ch.q].maySend() {
 		return
 	}
 

@@ -38,3 +38,30 @@ func TestFencedWithRemoveInFlight(t *testing.T) {
 		t.Fatalf("the node does not own the client: %+v, %v", h, err)
 	}
 }
+
+// A CONNECT arrives while its node is applying the batch that contains its own fence. A second
+// connect record would resume the session of the first one, and make its will due.
+func TestConnectWhileReadingOwnFence(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	q := a.c.queueOf("c")
+	a.paused = true
+	w.append(q, a.c.OwnFence(q))
+	b.c.opts.Status = func() []byte { return []byte("status") }
+	w.tick()
+
+	// The callback stands in for a client's goroutine, which does not wait for the reader.
+	var got *connectResult
+	oldID := a.c.nodeID(q)
+	a.c.opts.PeerStatus = func(uint64, uint64, []byte) {
+		if got == nil && a.c.nodeID(q) != oldID {
+			got = a.connect("c", store.Change{Expiry: 1000, Will: willOf(1, 0)})
+		}
+	}
+	a.paused = false
+	w.settle()
+	if got == nil || !got.done || got.err != nil || got.old != nil {
+		t.Errorf("got %+v, want a new session", got)
+	}
+	w.wantPending()
+}

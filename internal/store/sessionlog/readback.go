@@ -109,9 +109,10 @@ func (w *writer) onFenced(q int, left bool, e *effects) {
 		w.log.Error("this node was declared dead by other nodes; disconnecting its clients", "queue", q,
 			"hint", "it did not write heartbeats to the session log in time; check for a paused process or a slow broker")
 	}
-	// Drop the appends that earlier records of this batch have produced. They may carry the new
-	// node ID but rely on ownership that the old ID held.
+
+	// Whatever the earlier records of this batch have appended is canceled below.
 	e.appends = nil
+	w.local[q].justFenced = false
 	for _, ch := range w.listChainsLocked(q) {
 		// the record carries the old ID, so it will be ignored when it is read back
 		w.cancelInFlight(ch, e)

@@ -44,6 +44,8 @@ type localQueue struct {
 	ready          bool      // the queue has been read to its end, and chains react to new records
 	readyAt        time.Time // when the ready field last became true
 	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
+	// justFenced means that nodeID has been replaced, but the chains have not seen the fence yet.
+	justFenced bool
 
 	batchBytes int          // limits batches of changes and snapshot chunks; see TooLarge
 	sent       []sentRecord // chain records that may be in flight, in the order they were sent
@@ -51,6 +53,11 @@ type localQueue struct {
 	retention  *view.RefreshCutoff // set by SetRetention; nil until then
 	repair     repairProgress
 }
+
+// maySend reports whether the chains know the base for their next record. They do not while the
+// queue is reread, nor until they have seen a fence that the reader has applied. onFenced would
+// repeat a record that is sent in between, and the log would accept both.
+func (l *localQueue) maySend() bool { return l.ready && !l.justFenced }
 
 func newWriter(shared *env, v *localView) *writer {
 	w := &writer{
@@ -109,7 +116,7 @@ func (w *writer) noteHeartbeatAccepted(q int, seq uint64, trip roundTrip) {
 func (w *writer) noteOwnFence(q int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.seqAfterFence = w.seq + 1
+	w.seqAfterFence, w.local[q].justFenced = w.seq+1, true
 	w.renewIDLocked(q)
 }
 
@@ -142,7 +149,8 @@ func (w *writer) refuseQueue(q int) {
 func (w *writer) resumeQueue(q int, e *effects) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.local[q].awaitsSnapshot, w.local[q].ready, w.local[q].readyAt = false, true, w.opts.Now()
+	l := &w.local[q]
+	l.awaitsSnapshot, l.justFenced, l.ready, l.readyAt = false, false, true, w.opts.Now()
 	return w.reopenChainsLocked(q, e)
 }
 
