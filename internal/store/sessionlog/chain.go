@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -245,9 +246,13 @@ func (w *writer) enqueue(client string, it queuedChange) error {
 	if err != nil {
 		return err
 	}
+
 	var e effects
 	err = w.acceptChange(ch, it, &e)
 	w.mu.Unlock()
+	if invariant.Enabled {
+		w.checkChain(client)
+	}
 	e.run(w.env)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -212,9 +213,13 @@ type Stats struct {
 // Close closes the view. It does not wait for in-flight records, because the Log is closed first.
 // Pending changes complete with store.ErrClosed.
 func (c *Core) Close() error {
+	if invariant.Enabled {
+		c.checkAllChains()
+	}
 	if !c.closeChains() {
 		return nil
 	}
+
 	var err error
 	unlock := c.queues.lockAll()
 	for q := range c.queues {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -71,7 +72,11 @@ func (c *Core) Tick() {
 	if c.isClosed() {
 		return
 	}
+	if invariant.Enabled {
+		c.checkAllChains()
+	}
 	c.RepeatHeartbeats()
+
 	var e effects
 	now := c.opts.Now()
 	for q := range c.queues {
@@ -79,6 +84,7 @@ func (c *Core) Tick() {
 	}
 	c.watchShares(&e)
 	e.run(c.env)
+
 	c.forceTakeovers()
 	c.continueSnapshots(now)
 	c.continueReleases()

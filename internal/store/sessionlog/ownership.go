@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -103,6 +104,9 @@ func (w *writer) submitConnect(client string, j *connectRequest) {
 	chain.role, chain.request, chain.connection = roleConnecting, j, w.connections
 	w.advance(chain, &e)
 	w.mu.Unlock()
+	if invariant.Enabled {
+		w.checkChain(client)
+	}
 	e.run(w.env)
 }
 

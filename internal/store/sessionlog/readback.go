@@ -3,18 +3,26 @@ package sessionlog
 import (
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // advanceChains passes records that have been applied to the chains, and runs the effects.
 func (w *writer) advanceChains(q int, read []readRecord) {
 	var e effects
+	defer e.run(w.env)
 	w.mu.Lock()
-	for i := 0; i < len(read) && !w.closed; i++ {
-		w.advanceChainsLocked(q, &read[i], &e)
+	defer w.mu.Unlock()
+	if w.closed { // a record could create a chain, which would read the closed view
+		return
 	}
-	w.mu.Unlock()
-	e.run(w.env)
+
+	for i := range read {
+		w.advanceChainsLocked(q, &read[i], &e)
+		if invariant.Enabled {
+			w.checkAfterRecordLocked(&read[i])
+		}
+	}
 }
 
 // advanceChainsLocked updates this node's chains for a record that has been applied. mu must be
