@@ -212,7 +212,7 @@ func (v *localView) savedStateOf(q int, key string) (*savedState, error) {
 }
 
 // reopenChainsLocked resynchronizes the chains of queue q with the view after the queue has been
-// reread. readMu and mu must be held.
+// reread, and makes the queue ready. readMu and mu must be held.
 func (w *writer) reopenChainsLocked(q int, e *effects) error {
 	chains := w.listChainsLocked(q)
 	for _, ch := range chains {
@@ -220,6 +220,10 @@ func (w *writer) reopenChainsLocked(q int, e *effects) error {
 			return err
 		}
 	}
+
+	// A chain that sent a record any earlier would base it on the new head, before it has dropped
+	// the work that the missed records have made obsolete.
+	w.local[q].ready = true
 
 	// The keys without a chain may need a record too.
 	if err := w.repairSomeLocked(q, e); err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // connectAndLeave simulates a whole connection with a clean session and no will, from CONNECT to
@@ -147,5 +149,37 @@ func TestRivalWhileRereading(t *testing.T) {
 
 	if s, err := quick.c.Load("c"); err != nil || s == nil || len(quick.taken) != 0 || len(slow.c.chains) != 0 {
 		t.Errorf("session = %+v, %v; the client's node lost %v; the slow node has %d chains", s, err, quick.taken, len(slow.c.chains))
+	}
+}
+
+// The node finds its own accepted record while it rereads the queue. The work that was waiting for
+// that record must not be based on the records that another node has written since.
+func TestRivalAfterOwnRecordWhileRereading(t *testing.T) {
+	for name, next := range map[string]func(slow *node){
+		"a clean session": func(slow *node) { slow.connectAndLeave("c") },
+		"a deletion":      func(slow *node) { slow.change(store.Change{Kind: store.Remove, Client: "c"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			slow, quick := w.nodes[0], w.nodes[1]
+			w.mustConnect(slow, "c")
+			slow.paused = true
+			end := slow.change(detach("c", 1))
+			next(slow)
+			w.settle()
+			w.pass(time.Second)
+			w.mustConnect(quick, "c")
+			quick.change(detach("c", 2)).settled(w).mustSucceed(t)
+
+			q := slow.c.queueOf("c")
+			check(t, slow.c.Rebuild(q, 0, false))
+			slow.paused = false
+			w.settle()
+			check(t, slow.c.Begin(q))
+			end.settled(w).mustSucceed(t)
+			if s, err := quick.c.Load("c"); err != nil || s == nil {
+				t.Errorf("the newer session is %+v, %v", s, err)
+			}
+		})
 	}
 }

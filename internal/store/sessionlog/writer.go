@@ -150,7 +150,7 @@ func (w *writer) resumeQueue(q int, e *effects) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := &w.local[q]
-	l.awaitsSnapshot, l.justFenced, l.ready, l.readyAt = false, false, true, w.opts.Now()
+	l.awaitsSnapshot, l.justFenced, l.readyAt = false, false, w.opts.Now()
 	return w.reopenChainsLocked(q, e)
 }
 
