@@ -3,12 +3,14 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // requests returns one request of each kind for the offline client "c", each of which reports to a
@@ -209,4 +211,27 @@ func TestOnlyOvertakenRecordsAreRepeated(t *testing.T) {
 	if lag := n.c.Lag(q); !got.done || got.err != nil || lag != 0 {
 		t.Errorf("after a later heartbeat, the lag is %v and the result %+v", lag, got)
 	}
+}
+
+// Close overtakes a Read that has applied its records, but has not acted on them yet.
+func TestNoCallbackAfterClose(t *testing.T) {
+	w := newWorld(t, 2)
+	n, other := w.nodes[0], w.nodes[1]
+	q := n.c.queueOf("c")
+	n.paused = true
+	other.c.opts.Status = func() []byte { return []byte("status") }
+	w.mustConnect(other, "c")
+	w.tick()
+
+	closed := make(chan error, 1)
+	n.c.opts.Superseded = func(string) { t.Error("Superseded was called") }
+	n.c.opts.PeerStatus = func(uint64, uint64, []byte) {
+		go func() { closed <- n.c.Close() }()
+		for !n.c.isClosed() {
+			runtime.Gosched()
+		}
+	}
+	next, _ := n.c.Next(q)
+	check(t, n.c.Read(q, w.log[q][next:], int64(len(w.log[q])), nil))
+	check(t, testutil.Receive(t, closed))
 }

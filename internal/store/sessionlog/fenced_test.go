@@ -1,6 +1,7 @@
 package sessionlog
 
 import (
+	"encoding/binary"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -64,4 +65,24 @@ func TestConnectWhileReadingOwnFence(t *testing.T) {
 		t.Errorf("got %+v, want a new session", got)
 	}
 	w.wantPending()
+}
+
+// A fence names a node with the same field in which other records name their client.
+func TestClientIDThatEqualsANodeID(t *testing.T) {
+	w := startWorld(&world{t: t, ids: binary.BigEndian.Uint64([]byte("client-0"))}, 1)
+	n := w.nodes[0]
+	for { // draws new IDs until one belongs to its own queue
+		for q := range worldQueues {
+			if client := nodeKey(n.c.nodeID(q)); n.c.queueOf(client) == q {
+				before := n.c.LastFence()
+				w.mustConnect(n, client)
+				if n.c.LastFence() != before {
+					t.Error("the client has fenced its node")
+				}
+				return
+			}
+			w.append(q, n.c.OwnFence(q))
+		}
+		w.settle()
+	}
 }

@@ -1,6 +1,7 @@
 package sessionlog
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -143,5 +144,35 @@ func TestClaimedDelayedMessage(t *testing.T) {
 		if len(got) != 1 || got[0].Spent || string(got[0].Message.Payload) != "later" || got[0].Unavailable != (outage != nil) {
 			t.Errorf("with the outage %v, got %+v", outage, got)
 		}
+	}
+}
+
+// A takeover decides about the latest will, and does not make an earlier one wait again.
+func TestTakeoverDoesNotDelayAnEarlierWill(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.connectWithWill(a, willOf(1, 0), 1000)
+	end := detach("c", 1)
+	end.WillAt = store.Immediately
+	a.change(end).settled(w).mustSucceed(t)
+	w.connectWithWill(a, willOf(2, 0), 1000)
+
+	w.pass(ownerGrace)
+	b.connect("c", store.Change{Expiry: 1000})
+	w.settle()
+	a.change(end).settled(w).mustSucceed(t)
+	if got := a.pendingWills(); !slices.Equal(got, []uint64{1}) {
+		t.Errorf("the node that is not responsible lists the wills %v, want only the overdue one", got)
+	}
+}
+
+// The ID 0 also means that no will has been moved out of the session.
+func TestWillWithoutAnIDIsStored(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.mustConnect(n, "c")
+	n.change(store.Change{Kind: store.Connect, Client: "c", Principal: "p", Expiry: 1000, Will: willOf(0, 0)}).settled(w).mustSucceed(t)
+	if s, err := n.c.Load("c"); err != nil || s == nil || s.Will == nil {
+		t.Errorf("got %+v, %v", s, err)
 	}
 }

@@ -1,6 +1,8 @@
 package sessionlog
 
 import (
+	"encoding/binary"
+	"slices"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -107,4 +109,41 @@ func FuzzRead(f *testing.F) {
 		w.tick()
 		w.mustAgree("c")
 	})
+}
+
+// The session would otherwise skip messages on the strength of a damaged record.
+func TestTruncatedCheckpointIsIgnored(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.mustConnect(a, "c")
+	a.change(store.Change{Kind: store.Progress, Client: "c", Follows: true, Cursor: at7(1)}).settled(w).mustSucceed(t)
+
+	q := a.c.queueOf("c")
+	r := a.c.newRecord(q, kindHeartbeat, a.c.queues[q].peers[a.c.nodeID(q)].last)
+	body := view.AppendPositions(nil, []store.Position{at(7, 50), at(8, 1<<20)})
+	r.body = body[:len(body)-1]
+	w.append(q, r.append(nil))
+	w.kill(a)
+	if old := w.mustConnect(b, "c"); old == nil || !slices.Equal(old.Cursor, at7(1)) {
+		t.Errorf("the session is %+v", old)
+	}
+}
+
+// No part of a group's operation may stop the nodes, whether it is cut short or claims to have a
+// huge list.
+func TestDamagedGroupOperations(t *testing.T) {
+	w := newWorld(t, 2)
+	group := w.sharers(t, 1)[0]
+	r := orderedReport(1)
+	r.Exchange = store.OfferExchange{Lineup: 1, Offers: []store.ShareOffer{{Ticket: 2}}, Taken: []uint64{3}, Members: []uint64{4}}
+	report := appendReport(nil, &r)
+	for n := range report {
+		for _, op := range [][]byte{report[:n], binary.AppendUvarint(slices.Clone(report[:n]), 1<<62)} {
+			w.appendRaw(group.n, kindChanges, shareName(jobs), view.AppendBytes(nil, op))
+			w.settle()
+		}
+	}
+
+	group.report(nil).settled(w).mustSucceed(t)
+	w.mustAgree(shareName(jobs))
 }

@@ -133,3 +133,25 @@ func TestNodeThatMissesARestoredQueueIsFenced(t *testing.T) {
 		return certain
 	})
 }
+
+// The dead node may have started a QoS 2 delivery in any queue, so its units wait for the slowest.
+func TestOrphanedUnitsWaitForEveryQueue(t *testing.T) {
+	for slow := range worldQueues {
+		w := newWorld(t, 2)
+		ss := w.sharers(t, 1, 1)
+		dead, n := w.nodes[0], w.nodes[1]
+		dead.c.Leave()
+		dead.stop(t)
+		w.settle()
+
+		n.delaying = true
+		w.tickWithout(slow)
+		w.tickWithout(slow)
+		early := ss[1].part(t)
+		n.release()
+		w.advance(2)
+		if late := ss[1].part(t); early.Take != 0 || !early.Unsettled || late.Take != ss[0].units || late.Unsettled {
+			t.Errorf("queue %d: the node may take %016b at first, and %016b later", slow, early.Take, late.Take)
+		}
+	}
+}

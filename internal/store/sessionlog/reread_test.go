@@ -65,6 +65,40 @@ func TestWorkThatWaitsForAReread(t *testing.T) {
 		}
 	})
 
+	t.Run("a fence also ends a connection whose session is restored", func(t *testing.T) {
+		w := newWorld(t, 1)
+		n := w.nodes[0]
+		q := n.c.queueOf("c")
+		w.mustConnect(n, "c")
+		w.log[q] = nil
+		var late *changeResult
+		w.reread(n, func() {
+			w.append(q, n.c.OwnFence(q))
+			late = n.change(subscribe("c", "f"))
+		})
+		late.mustFail(t, store.ErrTakenOver)
+		if len(n.taken) != 1 {
+			t.Errorf("Taken calls: %q", n.taken)
+		}
+	})
+
+	t.Run("a CONNECT does not bring an older state back", func(t *testing.T) {
+		w := newWorld(t, 2)
+		n, other := w.nodes[0], w.nodes[1]
+		w.mustConnect(n, "c")
+		n.change(detach("c", 1)).settled(w).mustSucceed(t)
+		var got *connectResult
+		w.reread(n, func() {
+			w.pass(time.Second)
+			w.mustConnect(other, "c")
+			other.change(detach("c", 2)).settled(w).mustSucceed(t)
+			got = n.connect("c", store.Change{Expiry: 1000})
+		})
+		if got.old == nil || !slices.Equal(got.old.Cursor, at7(2)) {
+			t.Errorf("got %+v", got.old)
+		}
+	})
+
 	t.Run("a fence does not block the next CONNECT", func(t *testing.T) {
 		w := newWorld(t, 1)
 		n := w.nodes[0]

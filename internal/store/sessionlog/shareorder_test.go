@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"math/bits"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -104,5 +105,33 @@ func TestOrderedFormat(t *testing.T) {
 	}
 	if a, b := store.TopicUnitOf("a"), store.TopicUnitOf("abc"); a != 1 || b != 5 {
 		t.Errorf("the topics are in the units %d and %d", a, b)
+	}
+}
+
+// A change of mode orphans no unit. An export and a rewind keep the mode.
+func TestOrderedGroupAsAWhole(t *testing.T) {
+	w := newWorld(t, 1)
+	group := &sharer{n: w.nodes[0], members: 2, outstanding: at7(90)}
+	inOrder := func(r *store.ShareReport) { r.WantsOrder, r.Exchange.Lineup = true, 1 }
+	group.report(inOrder).settled(w).mustSucceed(t)
+	part := group.part(t)
+	if !part.Order.Active || part.Order.Orphaned != 0 || part.Take != store.AllUnits {
+		t.Errorf("got %+v", part)
+	}
+
+	group.born = part.Generation
+	group.report(inOrder).settled(w).mustSucceed(t)
+	expect := func(when string, cursor []store.Position) {
+		t.Helper()
+		whole, err := group.n.c.WholeShare(jobs)
+		if err != nil || !whole.Order.Active || whole.Members != 2 || !slices.Equal(whole.At[0], cursor) || !slices.Equal(whole.Redo, at7(90)) {
+			t.Errorf("%s: got %+v, %v", when, whole, err)
+		}
+	}
+	expect("at first", at7(100))
+	for _, to := range []int64{50, 20} { // the second rewind names a generation that has ended
+		check(t, group.n.c.RewindShare(&store.GroupRewind{Filter: jobs, Generation: part.Generation, To: at7(to)}))
+		w.settle()
+		expect("after a rewind", at7(50))
 	}
 }

@@ -246,3 +246,13 @@ func TestRestartWhileClearingTheState(t *testing.T) {
 	n.stop(t)
 	w.mustCatchUp(w.open(disk), worldQueues-1)
 }
+
+// Without a bookmark, the node cannot tell whether the log has lost records that its view has.
+func TestNoSkipWithoutABookmark(t *testing.T) {
+	w, disk := newAbsenceWorld(t)
+	n := w.open(disk)
+	check(t, n.c.CancelLookAhead(0))
+	next, _ := n.c.Next(0)
+	check(t, errors.Join(n.c.Read(0, nil, next, nil), n.c.Seek(0, int64(len(w.log[0])))))
+	w.mustCatchUp(n, worldQueues-1)
+}

@@ -7,9 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -143,6 +145,12 @@ func TestMigrationStopsAtUnknownKeys(t *testing.T) {
 		w.runUntil("the upgrade is finalized", func() bool { return a.isFinalized() && b.isFinalized() })
 		w.mustHaveSessions(b)
 	})
+	t.Run("also if two nodes migrate", func(t *testing.T) {
+		w, _, refused := refuse(t)
+		a, b := w.start(refused.fs), w.start(vfs.NewMem())
+		w.mayRefuse = true
+		w.runUntil("both nodes refuse to start", func() bool { return a.closed && b.closed })
+	})
 	t.Run("until the loss is accepted", func(t *testing.T) {
 		w, _, refused := refuse(t)
 		w.finalize = true
@@ -167,4 +175,63 @@ func TestLegacyNodeDoesNotStopARunningCluster(t *testing.T) {
 	old.stop(t)
 	w.runUntil("the legacy node is gone", func() bool { return n.c.AllSupport(store.FeatureSnapshots) && n.isFinalized() })
 	w.mustHaveSessions(n)
+}
+
+// The last heartbeat of a legacy node can be stored again after its shutdown.
+func TestLateHeartbeatOfAStoppedLegacyNode(t *testing.T) {
+	w := startWorld(&world{t: t}, 0)
+	w.appendHeartbeat(0, 5, 0)
+	n := w.start(vfs.NewMem())
+	w.tick()
+	if n.c.IsAdmitted(0) {
+		t.Error("the node has not waited for the legacy node")
+	}
+
+	w.appendLeave(0)
+	w.appendHeartbeat(0, 5, 0)
+	w.tick()
+	if !n.c.IsAdmitted(0) {
+		t.Error("the node still waits")
+	}
+}
+
+// A legacy view may contain guesses. Unlike a reset, the snapshot of a node that has read the whole
+// log is not completed with them.
+func TestCompleteSnapshotOverrulesALegacyView(t *testing.T) {
+	w := newSnapshotWorld(t, 1, true)
+	old := w.nodes[0]
+	q := old.c.queueOf("guess")
+	from := len(w.log[q])
+	w.mustConnect(old, "guess")
+	for i := range w.log[q][from:] {
+		w.log[q][from+i].Data = nil
+	}
+	old.c.Leave()
+	old.stop(t)
+
+	w.legacy = false
+	n := w.start(vfs.NewMem())
+	w.runUntil("the upgrade is finalized", n.isFinalized)
+	returned := w.start(old.fs)
+	w.runUntil("the old view is replaced", returned.isFinalized)
+	w.advance(2)
+	if s, err := n.c.Load("guess"); err != nil || s != nil {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+// After a rollback, version 0.2 advances the view, and leaves its snapshot status as it was.
+func TestViewIsMigratedAgainAfterARollback(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	status, err := kv.Get(n.c.db, queueKey(keySnapshots, 0))
+	check(t, err)
+	w.tick()
+	check(t, n.c.db.Set(queueKey(keySnapshots, 0), status, pebble.NoSync))
+	n.stop(t)
+
+	n = w.start(n.fs)
+	if !n.c.AwaitsSnapshot(0) || n.c.AwaitsSnapshot(1) {
+		t.Errorf("the changed queue waits: %t; another one: %t", n.c.AwaitsSnapshot(0), n.c.AwaitsSnapshot(1))
+	}
 }

@@ -97,3 +97,24 @@ func TestWillGraceAfterACrash(t *testing.T) {
 		}
 	}
 }
+
+// The client has given up and moved on. Its new node need not wait for the handoff timeout.
+func TestAbandonedConnectIsHandedOff(t *testing.T) {
+	for _, will := range []*store.Will{nil, willOf(1, 0)} {
+		w := newWorld(t, 2)
+		a, b := w.nodes[0], w.nodes[1]
+		a.paused = true
+		a.connect("c", store.Change{Expiry: 1000, Will: will})
+		a.c.Abandon("c")
+		w.settle()
+		got := b.connect("c", store.Change{Expiry: 1000})
+		w.settle()
+
+		a.paused = false
+		w.settle()
+		if !got.done || got.err != nil {
+			t.Errorf("with the will %v, got %+v", will, got)
+		}
+		w.wantPending()
+	}
+}

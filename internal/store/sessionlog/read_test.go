@@ -1,0 +1,55 @@
+package sessionlog
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A busy node sends its begin record in one message with other records.
+func TestBeginRecordSharesItsMessage(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	begin := int64(len(w.log[0])) + 1 // after the next heartbeat
+	n.c.RequireSnapshot(0, 1)
+	w.pass(time.Second)
+	n.c.Tick()
+
+	duplicate := w.log[0][begin]
+	duplicate.Data = w.log[0][begin-1].Data
+	check(t, n.c.Read(0, append(slices.Clone(w.log[0]), duplicate), begin+1, nil))
+	w.advance(2)
+	if !n.c.RequireSnapshot(0, begin) {
+		t.Error("the snapshot is not complete")
+	}
+}
+
+// The batch that completes the loading of a snapshot continues with the begin of another one. The
+// node must still go back for the records after the first begin record.
+func TestLoadingEndsWithinABatch(t *testing.T) {
+	w := newSnapshotWorld(t, 1, false)
+	n := w.nodes[0]
+	q := n.c.queueOf("c0")
+	w.advance(firstWindow)
+	w.takeSnapshots(n)
+	n.change(detach("c0", 99)).settled(w).mustSucceed(t)
+	w.append(q, (&record{kind: kindSnapshot, node: otherNode, base: none, body: []byte{partBegin}}).append(nil))
+	w.tick()
+
+	w.mustHaveSessions(w.start(vfs.NewMem()))
+}
+
+// The view has no write-ahead log.
+func TestFlushSurvivesAPowerLoss(t *testing.T) {
+	w := startWorld(&world{t: t}, 0)
+	n := w.start(vfs.NewCrashableMem())
+	w.mustConnect(n, "c")
+	check(t, n.c.Flush())
+
+	restarted := w.open(n.fs.CrashClone(vfs.CrashCloneCfg{}))
+	if s, err := restarted.c.Load("c"); err != nil || s == nil {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
