@@ -23,7 +23,7 @@ func (w *writer) checkChain(key string) {
 // checkAfterRecordLocked checks the chain of a record's key, which has just been given the record.
 func (w *writer) checkAfterRecordLocked(rec *readRecord) {
 	ch := w.chains[rec.key]
-	if ch == nil || rec.isAboutNode() || rec.kind == kindSnapshot || rec.unsynced || !w.local[ch.q].ready {
+	if ch == nil || rec.isAboutNode() || rec.kind == kindSnapshot || !w.local[ch.q].ready {
 		return
 	}
 

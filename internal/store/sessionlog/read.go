@@ -127,7 +127,6 @@ type readRecord struct {
 	shares     []shareChange
 
 	beginsSnapshot bool
-	unsynced       bool // this node is waiting for a snapshot, so the outcome is meaningless
 }
 
 // currentHead returns the key's head after the record, or nil if it has none.
@@ -229,6 +228,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	if !rec.accepted {
 		qu.stats.Rejected.Add(1)
 	}
+
 	qu.noteNodeLocked(rec, x.rec.Time)
 	if rec.kind == kindHeartbeat {
 		qu.noteHeartbeatLocked(rec, x.now)
@@ -241,7 +241,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 		qu.log.Warn("nodes disagreed about a session; discarding this node's version", "client", rec.key,
 			"queue", x.q, "offset", x.rec.Offset, "hint", "changes that only this node had accepted are lost")
 	}
-	rec.unsynced = qu.snapshots.status.awaitsSnapshot()
+
 	rec.shares = x.shares
 	qu.watch.noteSharesLocked(rec.shares, x.now)
 	rec.body = nil // the body aliases the caller's entry

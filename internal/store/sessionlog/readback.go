@@ -29,7 +29,7 @@ func (w *writer) advanceChains(q int, read []readRecord) {
 // held.
 func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	switch {
-	case rec.kind == kindSnapshot || rec.unsynced:
+	case rec.kind == kindSnapshot:
 		return
 	// The queue is being reread, so acting on a record would mean acting on the past. The chains
 	// catch up when it reaches the end (reopenChainsLocked).

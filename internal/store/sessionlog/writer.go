@@ -126,7 +126,8 @@ func (w *writer) renewID(q int) {
 	w.renewIDLocked(q)
 }
 
-// suspendQueue stops the chains of queue q while the queue is read again.
+// suspendQueue stops the chains of queue q while the queue is read again. It forgets the outcomes
+// that they have noted, which may come from a truncated log or from a state without a snapshot.
 func (w *writer) suspendQueue(q int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
