@@ -287,9 +287,13 @@ func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
 	if it.needsOwner {
 		ch.connection = 0
 	}
+
 	isFull := w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending
-	switch ends := it.endsConnection(); {
-	case ch.role == roleHandingOff && ends && !ch.hasEnded():
+	// Without the end of its connection, a client would stay connected, and its will unpublished.
+	// The same change from another node is a deletion or an expiry, which can be repeated later.
+	endsOwnConnection := it.needsOwner || (it.endsConnection() && ch.role == roleOwner)
+	switch {
+	case ch.role == roleHandingOff && it.endsConnection() && !ch.hasEnded():
 		ch.final = &it
 	case ch.role == roleHandingOff:
 		w.advance(ch, e)
@@ -297,8 +301,7 @@ func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
 	// Without a Progress change, the next checkpoint would skip the messages that it lists.
 	case isFull && it.kind == store.Progress && ch.role == roleOwner:
 		w.mergeProgress(ch, it)
-	// Without the end of its connection, a client would stay connected, and its will unpublished.
-	case isFull && (!ends || ch.role != roleOwner) && !it.needsOwner:
+	case isFull && !endsOwnConnection:
 		w.stats.Refused.Add(1)
 		w.advance(ch, e)
 		return fmt.Errorf("%d bytes of session changes are already pending: %w", w.pendingBytes, store.ErrUnavailable)

@@ -31,7 +31,7 @@ type heartbeats struct {
 // onReadBack is called when one of this node's own heartbeats has been read from the log.
 func (b *heartbeats) onReadBack(valid bool, seq uint64, now time.Time) {
 	if !b.inFlight || b.seq != seq {
-		return // a duplicate of an earlier heartbeat
+		return // a duplicate, whose rejection must not make the node publish all positions again
 	}
 	b.inFlight = false
 	if !valid {

@@ -47,6 +47,8 @@ func (m migrationRule) checkKey(x *txn, r *record, h *head, o *outcome) (bool, e
 	if !uncertain && x.isStateRequest(r) {
 		return false, nil
 	}
+
+	// An uncertain key keeps a guessed state. Without one, it is new if no node can supply it.
 	lost := x.isHistoryLost(r, prev)
 	if prev != nil && prev.guess.Uncertain {
 		lost = prev.last == none && x.isAlive(r.node) && !step.IsHistoryKnown()
@@ -56,6 +58,7 @@ func (m migrationRule) checkKey(x *txn, r *record, h *head, o *outcome) (bool, e
 			return false, err
 		}
 	}
+
 	switch {
 	case uncertain:
 		return m.guessBase(x, step, r.key, prev, h)

@@ -100,6 +100,7 @@ func (w *writer) submitConnect(client string, j *connectRequest) {
 	if chain.inFlight != nil {
 		chain.inFlight.stale = true
 	}
+
 	w.connections++
 	chain.role, chain.request, chain.connection = roleConnecting, j, w.connections
 	w.advance(chain, &e)

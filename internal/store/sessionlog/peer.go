@@ -162,13 +162,15 @@ func (x *txn) applyHeartbeat(r *record) (bool, error) {
 		}
 		return false, nil
 	}
+
 	p.last, p.time, p.origin, p.lastSeen, p.lastAccepted = x.rec.Offset, x.rec.Time, r.baseTime, x.now, x.now
 	if p.process == 0 {
 		p.process = processOf(r)
 	}
+
 	d := newDecoder(r.body)
 	v := d.Positions()
-	decoded := d.Err == nil
+	decoded := d.Err == nil            // a damaged checkpoint could make sessions skip messages
 	p.version = store.Version(d.Int()) // 0 if the body ends before this field
 	if err := x.putPeer(r.node, p); err != nil {
 		return false, err

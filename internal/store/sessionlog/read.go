@@ -53,12 +53,14 @@ func (c *Core) Read(q int, entries []Entry, next int64, bookmark []byte) error {
 }
 
 // countThroughBegin returns the number of entries up to the end of the first message that contains
-// a begin record, or len(entries) if there is none.
+// a begin record, or len(entries) if there is none. A split at any other record would only cost
+// another commit.
 func countThroughBegin(entries []Entry) int {
 	for i := range entries {
 		var r record
-		if data := entries[i].Data; len(data) > 1 && kind(data[1]) == kindSnapshot && r.parse(data) == nil &&
-			len(r.body) > 0 && r.body[0] == partBegin {
+		data := entries[i].Data
+		isSnapshot := len(data) > 1 && kind(data[1]) == kindSnapshot && r.parse(data) == nil
+		if isSnapshot && len(r.body) > 0 && r.body[0] == partBegin {
 			for offset := entries[i].Offset; i < len(entries) && entries[i].Offset == offset; {
 				i++
 			}
@@ -93,7 +95,9 @@ func (qu *queue) readPart(entries []Entry, next int64, bookmark []byte) (jumped 
 	if err != nil {
 		return false, err
 	}
+
 	qu.writer.advanceChains(qu.number, read)
+
 	err = qu.update(func() (err error) {
 		s := &qu.snapshots
 		if s.status == synced {
@@ -109,6 +113,8 @@ func (qu *queue) readPart(entries []Entry, next int64, bookmark []byte) (jumped 
 		case s.status == stranded && qu.atEnd && s.phase == upgrading:
 			err, jumped = qu.clearLocked(s.first, keepNothing), true
 		}
+		// Seeking and loading move the offset too. The rest of the batch would then be applied
+		// without the records before it.
 		jumped = jumped || qu.next != next
 		return err
 	})

@@ -92,12 +92,16 @@ func (rec *readRecord) mayAssignOwner() bool {
 // notifySuperseded schedules the call to Options.Superseded, if the record calls for one. ch may be
 // nil.
 func (w *writer) notifySuperseded(q int, rec *readRecord, ch *chain, e *effects) {
-	switch {
-	case w.opts.Superseded == nil || rec.mine || !rec.accepted || (rec.kind != kindConnect && rec.kind != kindWill):
-	case rec.after.owner == w.local[q].nodeID:
-	// an announced connection is served before its record is read, so it may be the newer one
-	case ch != nil && ch.role == roleConnecting && ch.request.done == nil:
-	default:
+	actsForClient := rec.accepted && (rec.kind == kindConnect || rec.kind == kindWill)
+	if w.opts.Superseded == nil || rec.mine || !actsForClient {
+		return
+	}
+
+	// The call would discard the publishes of a connection on this node. A will record can be about
+	// an earlier connection, and an announced connection is served before its record is read.
+	isOwner := rec.after.owner == w.local[q].nodeID
+	isAnnounced := ch != nil && ch.role == roleConnecting && ch.request.done == nil
+	if !isOwner && !isAnnounced {
 		e.call(func() { w.opts.Superseded(rec.key) })
 	}
 }
@@ -185,10 +189,11 @@ func (w *writer) onReadBack(ch *chain, o *outcome, e *effects) {
 	f := ch.inFlight
 	ch.inFlight = nil
 	w.local[ch.q].trimSent()
-	if !o.accepted {
+	if !o.accepted { // the role decides below whether the record is retried
 		w.reconcile(ch, e)
 	}
 	w.noteWills(ch, f, o)
+
 	switch {
 	case f.withdraws:
 	case f.kind == kindConnect:
@@ -216,6 +221,9 @@ func (w *writer) onReadBack(ch *chain, o *outcome, e *effects) {
 	case f.kind == kindState && !o.accepted:
 		w.findLostLocked(ch)
 	}
+
+	// An accepted state record may not have restored this node's ownership. Its next change would
+	// then be accepted as an outsider's, and the client would stay connected.
 	if ch.inFlight == nil {
 		w.reconcile(ch, e)
 	}

@@ -64,12 +64,15 @@ func (c *Core) Rebuild(q int, from int64, gap bool) error {
 		if err := qu.cancelSkipLocked(); err != nil {
 			return err
 		}
-		keep := keepNothing
-		switch s := &qu.snapshots; {
+
+		// A snapshot that was only just loaded may be much older than the log. Saving it would
+		// revive the keys that have been deleted since, once their tombstones have expired.
+		s, keep := &qu.snapshots, keepNothing
+		hasOwnState := s.status == synced && qu.next > s.latest.end
+		switch {
 		case gap:
 			keep = dropSaved
-		// save the state unless it comes from a snapshot that is still being replayed
-		case s.status == synced && qu.next > s.latest.end, s.status == migrating:
+		case hasOwnState || s.status == migrating:
 			keep = keepAll
 		}
 		return qu.clearLocked(from, keep)

@@ -26,13 +26,16 @@ func (c *Core) Seek(q int, end int64) error {
 	qu := &c.queues[q]
 	return qu.update(func() error {
 		s := &qu.snapshots
+		// A skip discards the view. Without a bookmark, the log may have lost records that only the
+		// view still has. An unsynced node loads the first snapshot that it reads anyway.
+		hasVerifiedState := s.status == synced && qu.bookmark != nil
 		switch {
-		case s.skipAttempts > 0 && s.status == synced && qu.bookmark != nil && !qu.atEnd:
+		case s.skipAttempts > 0 && hasVerifiedState && !qu.atEnd:
 			qu.beginSkipLocked(end)
 		case s.status != unread:
 		case end <= s.first:
-		// read from the start, because a snapshot could skip an in-flight record; see
-		// resumeInFlight
+		// Read from the start, because a snapshot could skip an in-flight record (resumeInFlight).
+		// A trimmed log needs a snapshot in any case, and the search finds it sooner.
 		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)):
 		default:
 			s.status, s.limit = seeking, end
@@ -267,15 +270,18 @@ func (qu *queue) adoptLocked() error {
 	switch {
 	case s.prevStatus == synced:
 		keep = keepAll
+	// Any other snapshot is complete, so a key that only the migration has is a wrong guess.
 	case s.prevStatus == migrating && latest.reset:
 		keep = keepMissing
 	}
+
 	if s.served || (latest.reset && qu.atEnd) {
 		qu.stats.Resets.Add(1)
 		qu.log.Warn("replacing this node's sessions with a snapshot of another history", "queue", qu.number,
 			"offset", latest.begin, "sessions", latest.keys,
 			"hint", "this is expected once after an upgrade; otherwise no node had the full state, and sessions may be lost")
 	}
+
 	if err := qu.clearLocked(s.first, keep); err != nil {
 		return err
 	}

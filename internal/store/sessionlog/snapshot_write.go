@@ -230,12 +230,14 @@ func (qu *queue) nextSnapshotRecord(now time.Time) ([]byte, error) {
 	case s.attempt.offset != w.begin.offset || (s.status != synced && s.heartbeatsAlone == 0):
 		s.closeWriter()
 		return nil, nil
+	// The last record has not been read back. w.last is nil while a concurrent Tick builds it.
 	case s.attempt.chunks < w.sent && (w.last == nil || now.Sub(w.appendedAt) < qu.opts.FenceAfter/2):
 		return nil, nil
 	case s.attempt.chunks < w.sent: // the log may have lost the last record
 		w.appendedAt = now
 		return w.last, nil
 	}
+
 	r := qu.writer.newRecord(qu.number, kindSnapshot, w.begin.offset)
 	r.baseTime = w.begin.time
 	number := w.sent

@@ -159,7 +159,7 @@ func (x *txn) decideWills(h *head, isDue bool) {
 	}
 	list := slices.Clone(h.wills)
 	for i := range list {
-		if list[i].undecided && isDue {
+		if list[i].undecided && isDue { // claimGrace must not restart for an earlier will
 			list[i].undecided, list[i].dueAt = false, x.rec.Time
 		}
 	}
@@ -213,7 +213,8 @@ func (x *txn) settleWillAtChange(c *store.Change, h *head) error {
 	switch c.Kind {
 	// do not restore a will that the preceding connect record has already made pending
 	case store.Connect:
-		if c.Will != nil && c.Will.ID != 0 && c.Will.ID == h.lastMovedWill {
+		hasMovedWill := h.lastMovedWill != 0
+		if hasMovedWill && c.Will != nil && c.Will.ID == h.lastMovedWill {
 			c.Will = nil
 		}
 	case store.Detach:
