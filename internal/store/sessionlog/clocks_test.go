@@ -115,3 +115,24 @@ func TestPeerStatus(t *testing.T) {
 		t.Errorf("got %q, want one status for each queue", got)
 	}
 }
+
+// A dead node's sessions expire from the time of its fence, which comes from the broker's clock.
+func TestSlowBrokerClockExpiresNothingEarly(t *testing.T) {
+	const expiry = 100
+	w := newWorld(t, 2)
+	n := w.nodes[1]
+	n.c.opts.Clock = func() time.Time { return w.now.Add(time.Hour) }
+	lostAt := n.c.opts.Clock().UnixMilli()
+	w.connectWithWill(w.nodes[0], willOf(1, expiry), expiry)
+	w.kill(w.nodes[0])
+	if held, err := n.c.HeldWill("c"); err != nil || held == nil || held.LostAt != lostAt {
+		t.Errorf("got %+v, %v; want a will that was lost at %d", held, err, lostAt)
+	}
+
+	for want := range 2 {
+		if expired, err := n.c.Expired(n.c.opts.Clock(), 10); err != nil || len(expired) != want {
+			t.Errorf("got %q, %v; want %d expired sessions", expired, err, want)
+		}
+		w.pass(expiry * time.Second)
+	}
+}

@@ -176,3 +176,28 @@ func TestWillWithoutAnIDIsStored(t *testing.T) {
 		t.Errorf("got %+v, %v", s, err)
 	}
 }
+
+// Two owners of a partition would publish its delayed messages out of order, and none not at all.
+func TestEachPartitionHasOneOwner(t *testing.T) {
+	w := newWorld(t, 3)
+	expect := func(when string, nodes ...*node) {
+		t.Helper()
+		for partition := range store.DelayedLanes {
+			owners := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !n.c.OwnsPartition(partition) })
+			if len(owners) != 1 {
+				t.Errorf("%s: partition %d has %d owners", when, partition, len(owners))
+			}
+		}
+	}
+	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+	expect("at first", a, b, c)
+
+	w.appendHeartbeat(0, 5, 0)
+	w.settle()
+	expect("beside version 0.2", a, b, c)
+
+	a.unavailable[0], b.unavailable[0] = store.ErrUnavailable, store.ErrUnavailable
+	w.append(1, c.c.OwnFence(1))
+	w.settle()
+	expect("after a fence that the first queue has missed", a, b)
+}

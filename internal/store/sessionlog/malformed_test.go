@@ -2,6 +2,7 @@ package sessionlog
 
 import (
 	"encoding/binary"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -146,4 +147,43 @@ func TestDamagedGroupOperations(t *testing.T) {
 
 	group.report(nil).settled(w).mustSucceed(t)
 	w.mustAgree(shareName(jobs))
+}
+
+// A record that is cut short at any byte neither stops a node nor changes the session.
+func TestTruncatedRecordsChangeNothing(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	q := n.c.queueOf("c")
+	w.mustConnect(n, "c")
+	h, err := n.c.headOf("c")
+	check(t, err)
+	state, err := stateOf(n.c.db, q, "c", &h)
+	check(t, err)
+	n.change(detach("c", 1)).settled(w).mustSucceed(t)
+	before, err := n.c.Load("c")
+	check(t, err)
+
+	remove := view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: "c"})
+	for k, body := range map[kind][]byte{
+		kindState: state, kindChanges: view.AppendBytes(nil, remove), kindWill: (&willStep{op: willClaim, id: 1}).append(nil),
+		kindFence: {0}, kindSnapshot: {partEnd, 0}, lastKind + 1: {0},
+	} {
+		for size := range body {
+			w.appendRaw(n, k, "c", body[:size])
+			w.settle()
+			if s, err := n.c.Load("c"); err != nil || !reflect.DeepEqual(s, before) {
+				t.Fatalf("after %d bytes of kind %d, the session is %+v, %v", size, k, s, err)
+			}
+		}
+	}
+
+	whole := (&record{kind: kindLeft, node: otherNode, key: "c"}).append(nil)
+	unreadable := n.c.Stats().Unreadable.Load()
+	for size := range whole {
+		w.append(q, whole[:size])
+	}
+	w.settle()
+	if got := n.c.Stats().Unreadable.Load() - unreadable; got != int64(len(whole)) {
+		t.Errorf("%d of %d records with a short header were counted", got, len(whole))
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // A busy node sends its begin record in one message with other records.
@@ -51,5 +53,44 @@ func TestFlushSurvivesAPowerLoss(t *testing.T) {
 	restarted := w.open(n.fs.CrashClone(vfs.CrashCloneCfg{}))
 	if s, err := restarted.c.Load("c"); err != nil || s == nil {
 		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+// Without it, a node that has started from the snapshot would give the message to a second member.
+func TestSnapshotHasStartedQoS2Deliveries(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.sharers(t, 1)
+	w.mustConnect(n, "c")
+	n.change(subscribe("c", jobs))
+	delivery := []store.Inflight{{PacketID: 1, QoS: 2, Group: jobs, At: at(7, 100)}}
+	n.change(store.Change{Kind: store.Send2, Client: "c", Inflight: delivery}).settled(w).mustSucceed(t)
+	n.change(store.Change{Kind: store.Done2, Client: "c", Inflight: delivery}).settled(w).mustSucceed(t)
+	w.advance(firstWindow)
+	w.takeSnapshots(n)
+
+	fresh := w.start(vfs.NewMem())
+	if part := (&sharer{n: fresh}).part(t); len(part.QoS2Started) != 1 || fresh.c.Began() != w.log[0][0].Time {
+		t.Errorf("the deliveries are %v, and the log began at %d", part.QoS2Started, fresh.c.Began())
+	}
+}
+
+// The heartbeats name a snapshot that cannot be loaded, so the node replays the whole log.
+func TestUnusableSnapshotIsNotLoaded(t *testing.T) {
+	w := newSnapshotWorld(t, 1, false)
+	w.advance(firstWindow)
+	w.takeSnapshots(w.nodes[0])
+	latest := w.nodes[0].c.queues[0].snapshots.latest
+	end := &w.log[0][latest.end]
+	for name, data := range map[string][]byte{
+		"its end is cut short": end.Data[:len(end.Data)-2],
+		"another one begins":   (&record{kind: kindSnapshot, node: otherNode, base: none, body: []byte{partBegin}}).append(nil),
+	} {
+		end.Data = data
+		n := w.start(vfs.NewMem())
+		if loaded := n.c.Stats().SnapshotsLoaded.Load(); loaded != worldQueues-1 {
+			t.Errorf("%s: %d snapshots were loaded", name, loaded)
+		}
+		w.mustHaveSessions(n)
 	}
 }

@@ -135,3 +135,55 @@ func TestOrderedGroupAsAWhole(t *testing.T) {
 		expect("after a rewind", at7(50))
 	}
 }
+
+// Every holder of an ordered group sees all redeliveries, until one claims the message or a rewind
+// moves past it.
+func TestRedeliveriesOfAnOrderedGroup(t *testing.T) {
+	r := orderedReport(1)
+	s := newShare(&r, 1)
+	expect := func(when string, want ...store.Position) {
+		t.Helper()
+		got := s.part(2, jobs, 0, true).Redo
+		slices.SortFunc(got, func(a, b store.Position) int { return int(a.Offset - b.Offset) })
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", when, got, want)
+		}
+	}
+	r.Returned = []store.Position{at(8, 1), at(7, 2), at(7, 3), at(7, 4)}
+	s.applyEncoded(t, 1, r, true)
+	expect("at first", r.Returned...)
+
+	r.Returned, r.Ordered = nil, &store.OrderedProgress{Claimed: at7(4)}
+	s.applyEncoded(t, 1, r, true)
+	expect("after a claim", at(8, 1), at(7, 2), at(7, 3))
+
+	s.rewind(&store.GroupRewind{To: at7(3)})
+	expect("after a rewind", at(8, 1), at(7, 3))
+}
+
+// A node takes an offered message and leaves the group. The offering node has to learn of that, or
+// it would deliver the message a second time.
+func TestAnswerToAnOfferOutlivesItsNode(t *testing.T) {
+	w := newWorld(t, 2)
+	ss := w.sharers(t, 1, 1)
+	offering, taking := ss[0], ss[1]
+	exchange := func(s *sharer, x store.OfferExchange) {
+		s.report(func(r *store.ShareReport) { r.Exchange = x }).settled(w).mustSucceed(t)
+	}
+	offer := store.OfferExchange{Lineup: 1, Waiting: true, Offers: []store.ShareOffer{{Ticket: 5, Lineup: 2, At: at(7, 100)}}}
+	exchange(offering, offer)
+	if peers := taking.part(t).Peers; len(peers) != 1 || !peers[0].Present || !reflect.DeepEqual(peers[0].Exchange, &offer) {
+		t.Errorf("the other node sees %+v", peers)
+	}
+
+	taking.members = 0
+	exchange(taking, store.OfferExchange{Lineup: 2, Taken: []uint64{5}})
+	if peers := offering.part(t).Peers; len(peers) != 1 || peers[0].Present || !slices.Equal(peers[0].Exchange.Taken, []uint64{5}) {
+		t.Errorf("after the other node has left, got %+v", peers)
+	}
+
+	exchange(offering, store.OfferExchange{Lineup: 1})
+	if peers := offering.part(t).Peers; len(peers) != 0 {
+		t.Errorf("after the end of the offer, got %+v", peers)
+	}
+}

@@ -3,6 +3,7 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -150,6 +151,16 @@ func TestMigrationStopsAtUnknownKeys(t *testing.T) {
 		a, b := w.start(refused.fs), w.start(vfs.NewMem())
 		w.mayRefuse = true
 		w.runUntil("both nodes refuse to start", func() bool { return a.closed && b.closed })
+	})
+	t.Run("unless version 0.3 is serving them", func(t *testing.T) {
+		w, _, refused := refuse(t)
+		n := w.start(refused.fs)
+		w.runUntil("the upgrade is finalized", func() bool {
+			for q := range worldQueues {
+				w.appendHeartbeat(q, version03, math.MaxInt32) // it has read less, so n writes the reset
+			}
+			return n.isFinalized()
+		})
 	})
 	t.Run("until the loss is accepted", func(t *testing.T) {
 		w, _, refused := refuse(t)
