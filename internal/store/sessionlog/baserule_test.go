@@ -1,6 +1,7 @@
 package sessionlog
 
 import (
+	"encoding/binary"
 	"testing"
 	"time"
 
@@ -92,5 +93,49 @@ func TestRecordsOfABystander(t *testing.T) {
 		if got.old == nil || got.old.UncleanDisconnect || got.old.Cursor[0].Offset != 3 || old.c.Stats().Rejected.Load() != 2 {
 			t.Errorf("kind %d: %d of 2 records were rejected, and the session is %+v", k, old.c.Stats().Rejected.Load(), got.old)
 		}
+	}
+}
+
+// Nodes that disagreed about a key ended the fork with a state record that names both bases.
+func TestStateWithASecondBase(t *testing.T) {
+	for name, c := range map[string]struct {
+		version           store.Version
+		isFenced, isStale bool
+		accepted          bool
+	}{
+		"from version 0.3":        {version: 6, accepted: true},
+		"beside an earlier rule":  {version: 4},
+		"from a fenced node":      {version: 6, isFenced: true},
+		"with two outdated bases": {version: 6, isStale: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			n := w.nodes[0]
+			q := n.c.queueOf("c")
+			w.mustConnect(n, "c")
+			n.change(detach("c", 1)).settled(w).mustSucceed(t)
+			early, err := n.c.headOf("c")
+			check(t, err)
+			body, err := stateOf(n.c.db, q, "c", &early)
+			check(t, err)
+			n.change(subscribe("c", "f")).settled(w).mustSucceed(t)
+
+			second := w.log[q][len(w.log[q])-1]
+			if c.isStale {
+				second = w.log[q][early.last]
+			}
+			w.appendHeartbeat(q, c.version, 0)
+			if c.isFenced {
+				w.appendLeave(q)
+			}
+			body = binary.AppendVarint(binary.AppendVarint(body, second.Offset), second.Time)
+			w.append(q, (&record{kind: kindState, node: otherNode, base: early.last, baseTime: early.time, key: "c", body: body}).append(nil))
+			w.settle()
+
+			s, err := n.c.Load("c")
+			if forks := n.c.Stats().Forks.Load(); err != nil || (len(s.Subscriptions) == 0) != c.accepted || (forks == 1) != c.accepted {
+				t.Errorf("%d forks; session = %+v, %v", forks, s, err)
+			}
+		})
 	}
 }

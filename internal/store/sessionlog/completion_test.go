@@ -90,6 +90,17 @@ func TestUnusableRequestsAreRefused(t *testing.T) {
 	claim.settled(w).mustFail(t, store.ErrUnavailable)
 }
 
+// A repeated record is refused twice. The second refusal finds nothing in flight.
+func TestRecordIsRefusedTwice(t *testing.T) {
+	w := startWorld(&world{t: t, maxRecord: smallLimit}, 1)
+	n := w.nodes[0]
+	w.mustConnect(n, "c")
+	large := n.change(subscribe("c", strings.Repeat("f", smallLimit)))
+	n.oversized = slices.Repeat(n.oversized, 2)
+	large.settled(w).mustFail(t, store.ErrTooLarge)
+	n.change(subscribe("c", "f")).settled(w).mustSucceed(t)
+}
+
 // The reports wait behind the first one, and then share a record that RocketMQ refuses.
 func TestOversizedReportsAreAnswered(t *testing.T) {
 	w := startWorld(&world{t: t, maxRecord: smallLimit}, 1)

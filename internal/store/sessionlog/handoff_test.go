@@ -70,6 +70,27 @@ func TestInterruptedHandoff(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 	})
+	run("a deletion does not replace the handoff", func(t *testing.T) {
+		end := old.change(detach("c", 3))
+		old.change(store.Change{Kind: store.Remove, Client: "c"}).mustFail(t, store.ErrTakenOver)
+		end.settled(w).mustSucceed(t)
+	})
+	run("another record overtakes the final one", func(t *testing.T) {
+		w.nodes[2].c.WillSent("c", 1, nil)
+		old.change(detach("c", 3)).settled(w).mustSucceed(t)
+		if got.old == nil || !slices.Equal(got.old.Cursor, at7(3)) {
+			t.Errorf("got %+v", got)
+		}
+	})
+	run("a third node does not wait for a dead one", func(t *testing.T) {
+		w.append(q, old.c.OwnFence(q))
+		third := w.nodes[2].connect("c", store.Change{Expiry: 1000})
+		old.paused = true
+		w.settle()
+		if third.old == nil || !third.old.UncleanDisconnect {
+			t.Errorf("got %+v", third)
+		}
+	})
 	run("the client returns to the old node", func(t *testing.T) {
 		back := old.connect("c", store.Change{Expiry: 1000})
 		w.settle()

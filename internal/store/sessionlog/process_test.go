@@ -3,6 +3,7 @@ package sessionlog
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -153,5 +154,18 @@ func TestOrphanedUnitsWaitForEveryQueue(t *testing.T) {
 		if late := ss[1].part(t); early.Take != 0 || !early.Unsettled || late.Take != ss[0].units || late.Unsettled {
 			t.Errorf("queue %d: the node may take %016b at first, and %016b later", slow, early.Take, late.Take)
 		}
+	}
+}
+
+// A node may report progress for a unit that it has just lost. That must not skip any message.
+func TestOnlyTheHolderMovesAUnit(t *testing.T) {
+	w := newWorld(t, 2)
+	ss := w.sharers(t, 1, 1)
+	holder, other := ss[0], ss[1]
+	before := holder.part(t)
+	other.units, other.cursor = store.AllUnits, at7(500)
+	other.report(func(r *store.ShareReport) { r.Give = holder.units }).settled(w).mustSucceed(t)
+	if after := holder.part(t); after.Mine != before.Mine || !reflect.DeepEqual(after.At, before.At) {
+		t.Errorf("the holder has the units %016b at %v", after.Mine, after.At)
 	}
 }

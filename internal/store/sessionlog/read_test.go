@@ -15,7 +15,9 @@ func TestBeginRecordSharesItsMessage(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
 	begin := int64(len(w.log[0])) + 1 // after the next heartbeat
-	n.c.RequireSnapshot(0, 1)
+	if n.c.RequireSnapshot(0, 1) {
+		t.Error("a snapshot exists at the start")
+	}
 	w.pass(time.Second)
 	n.c.Tick()
 
@@ -92,5 +94,15 @@ func TestUnusableSnapshotIsNotLoaded(t *testing.T) {
 			t.Errorf("%s: %d snapshots were loaded", name, loaded)
 		}
 		w.mustHaveSessions(n)
+	}
+}
+
+// It would otherwise make every node replace its state.
+func TestEndWithoutABeginIsRejected(t *testing.T) {
+	w := newWorld(t, 1)
+	w.append(0, (&record{kind: kindSnapshot, node: otherNode, base: none, body: []byte{partEnd, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0}}).append(nil))
+	w.settle()
+	if stats := w.nodes[0].c.Stats(); stats.Rejected.Load() != 1 || stats.Resets.Load() != 0 {
+		t.Errorf("got %+v", stats)
 	}
 }

@@ -65,6 +65,19 @@ func TestWorkThatWaitsForAReread(t *testing.T) {
 		}
 	})
 
+	t.Run("a CONNECT that was lost with its base is retried", func(t *testing.T) {
+		w := newWorld(t, 1)
+		n := w.nodes[0]
+		w.mustConnect(n, "c")
+		n.change(detach("c", 1)).settled(w).mustSucceed(t)
+		got := n.connect("c", store.Change{Expiry: 1000})
+		w.log[n.c.queueOf("c")] = nil
+		w.reread(n, func() {})
+		if got.err != nil || got.old == nil {
+			t.Errorf("got %+v", got)
+		}
+	})
+
 	t.Run("a fence also ends a connection whose session is restored", func(t *testing.T) {
 		w := newWorld(t, 1)
 		n := w.nodes[0]
@@ -208,5 +221,67 @@ func TestDamagedSavedStateFailsTheView(t *testing.T) {
 		}
 		n.closed = true
 		_ = n.c.Close()
+	}
+}
+
+// A finished repair must leave nothing from which a restart could revive a deleted session.
+func TestRepairIsNotRepeated(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.mustConnect(n, "c")
+	n.change(detach("c", 1)).settled(w).mustSucceed(t)
+	w.log[n.c.queueOf("c")] = nil
+	w.reread(n, func() {})
+	w.advance(2)
+	n.change(store.Change{Kind: store.Remove, Client: "c"}).settled(w).mustSucceed(t)
+	w.pass(time.Hour)
+	w.tick()
+
+	n.stop(t)
+	n = w.start(n.fs)
+	w.tick()
+	if s, err := n.c.Load("c"); err != nil || s != nil {
+		t.Errorf("the deleted session is %+v, %v", s, err)
+	}
+}
+
+// While a queue is reread, its view describes the past. Nothing may be decided from it.
+func TestViewIsNotUsedDuringAReread(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	group := w.sharers(t, 1)[0]
+	w.connectWithWill(n, willOf(1, 0), 1000)
+	end := detach("c", 1)
+	end.ExpiresAt, end.WillAt = w.now.UnixMilli(), w.now.UnixMilli()
+	n.change(end).settled(w).mustSucceed(t)
+	w.pass(time.Minute)
+
+	for q := range worldQueues {
+		check(t, n.c.Rebuild(q, 0, false))
+	}
+	n.shared = 0
+	w.settle()
+	for _, isReady := range []bool{false, true} {
+		expired, err := n.c.Expired(w.now, 10)
+		check(t, err)
+		_, shareErr := n.c.Share(jobs, group.seen)
+		_, willsErr := n.c.EarlierWills("c")
+		_, _, _, statusErr := n.c.WillStatus("c", 1)
+		_, _, incomingErr := n.c.IncomingState("c", 1)
+		for name, isUsed := range map[string]bool{
+			"Expired": len(expired) == 1, "PendingWills": len(n.pendingWills()) == 1, "Shared": n.shared == 1,
+			"Share": shareErr == nil, "EarlierWills": willsErr == nil, "WillStatus": statusErr == nil, "IncomingState": incomingErr == nil,
+			"CheckComplete": n.c.CheckComplete() == nil, "Chosen": n.c.Chosen("c"), "OwnsPartition": n.c.OwnsPartition(0),
+		} {
+			if isUsed != isReady {
+				t.Errorf("%s uses the view: %t; the view is ready: %t", name, isUsed, isReady)
+			}
+		}
+		if clocks := n.c.Clocks(time.Time{}); len(clocks.Brokers) > 0 {
+			t.Errorf("old heartbeats have shown the clocks %+v", clocks)
+		}
+		for q := range worldQueues {
+			check(t, n.c.Begin(q))
+		}
 	}
 }

@@ -153,8 +153,9 @@ func TestRedeliveriesOfAnOrderedGroup(t *testing.T) {
 	s.applyEncoded(t, 1, r, true)
 	expect("at first", r.Returned...)
 
-	r.Returned, r.Ordered = nil, &store.OrderedProgress{Claimed: at7(4)}
-	s.applyEncoded(t, 1, r, true)
+	// A node that obeys the order reports its claims, even if it does not ask for order itself.
+	r.Returned, r.Ordered, r.WantsOrder = nil, &store.OrderedProgress{Claimed: at7(4)}, false
+	s.applyEncoded(t, 3, r, true)
 	expect("after a claim", at(8, 1), at(7, 2), at(7, 3))
 
 	s.rewind(&store.GroupRewind{To: at7(3)})
@@ -185,5 +186,15 @@ func TestAnswerToAnOfferOutlivesItsNode(t *testing.T) {
 	exchange(offering, store.OfferExchange{Lineup: 1})
 	if peers := offering.part(t).Peers; len(peers) != 0 {
 		t.Errorf("after the end of the offer, got %+v", peers)
+	}
+}
+
+// Only a node with members changes the mode.
+func TestGroupWithoutMembersStaysOrdered(t *testing.T) {
+	s := newShare(new(orderedReport(1)), 1)
+	s.applyEncoded(t, 1, orderedReport(1), true)
+	s.applyEncoded(t, 1, orderedReport(0), true)
+	if !s.part(1, jobs, 0, true).Order.Active {
+		t.Error("the group has lost its mode")
 	}
 }

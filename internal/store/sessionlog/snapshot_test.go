@@ -256,8 +256,10 @@ func FuzzSnapshot(f *testing.F) {
 			session...),
 		append(view.AppendBytes(view.AppendString([]byte{itemKey}, shareName("$share/g/t")), new(head).encode(nil)), 1, 2, 3),
 		view.AppendPositions(view.AppendString([]byte{itemExact}, "$share/g/t"), []store.Position{at(7, 1)}),
+		view.AppendPositions(view.AppendString([]byte{itemExact}, "$share/g/t"), nil),
 	} {
 		f.Add(view.AppendBytes(nil, item))
+		f.Add(view.AppendBytes(nil, item[:len(item)/2]))
 	}
 	f.Fuzz(func(t *testing.T, items []byte) {
 		w := newWorld(t, 1)

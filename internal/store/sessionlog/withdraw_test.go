@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -116,5 +118,40 @@ func TestAbandonedConnectIsHandedOff(t *testing.T) {
 			t.Errorf("with the will %v, got %+v", will, got)
 		}
 		w.wantPending()
+	}
+}
+
+// The earlier connection ends with a DISCONNECT during the takeover, and leaves no will to restore.
+func TestAbandonedConnectRestoresNoWillAfterADisconnect(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.connectWithWill(a, willOf(1, 5), 1000)
+	b.connect("c", store.Change{Expiry: 1000})
+	w.settle()
+	if !b.c.Abandon("c") || a.c.Abandon("c") || b.c.Abandon("unknown") {
+		t.Error("Abandon must succeed only for a waiting CONNECT")
+	}
+	a.change(detach("c", 1)).settled(w).mustSucceed(t)
+	w.advance(7)
+	w.wantPending()
+}
+
+// Only the will's own user can cancel it. A new node allows the full grace period.
+func TestWhoMayUseTheWillGrace(t *testing.T) {
+	for principal, want := range map[string][]uint64{"p": nil, "thief": {1}} {
+		w := newWorld(t, 1)
+		w.connectWithWill(w.nodes[0], willOf(1, 0), 0)
+		w.nodes[0].stop(t)
+		w.pass(time.Hour)
+
+		n := w.start(vfs.NewMem())
+		n.c.opts.WillGrace = 12 * time.Second
+		w.advance(9)
+		got := n.connect("c", store.Change{Principal: principal, Expiry: 1000})
+		w.advance(7)
+		if !got.done || got.err != nil {
+			t.Errorf("%s got %+v", principal, got)
+		}
+		w.wantPending(want...)
 	}
 }
