@@ -129,7 +129,8 @@ func TestStateWithASecondBase(t *testing.T) {
 				w.appendLeave(q)
 			}
 			body = binary.AppendVarint(binary.AppendVarint(body, second.Offset), second.Time)
-			w.append(q, (&record{kind: kindState, node: otherNode, base: early.last, baseTime: early.time, key: "c", body: body}).append(nil))
+			r := record{kind: kindState, node: otherNode, base: early.last, baseTime: early.time, key: "c", body: body}
+			w.append(q, r.append(nil))
 			w.settle()
 
 			s, err := n.c.Load("c")

@@ -290,7 +290,7 @@ func (w *writer) acceptChange(ch *chain, it queuedChange, e *effects) error {
 
 	isFull := w.pendingBytes+int64(len(it.body)) > w.opts.MaxPending
 	// Without the end of its connection, a client would stay connected, and its will unpublished.
-	// The same change from another node is a deletion or an expiry, which can be repeated later.
+	// In any other role, such a change is a deletion or an expiry, which can be repeated later.
 	endsOwnConnection := it.needsOwner || (it.endsConnection() && ch.role == roleOwner)
 	switch {
 	case ch.role == roleHandingOff && it.endsConnection() && !ch.hasEnded():
@@ -333,7 +333,7 @@ func sortByKey(list []*chain) []*chain {
 // advance drives the chain's state machine. It sends the next record unless one is in flight or the
 // queue is not ready, and it deletes the chain if there is nothing left to do. mu must be held.
 func (w *writer) advance(ch *chain, e *effects) {
-	// In both cases, the base for the next record is not known yet.
+	// In these cases, the base for the next record is not known yet.
 	if ch.inFlight != nil || !w.local[ch.q].maySend() {
 		return
 	}

@@ -124,8 +124,9 @@ func TestOrderedGroupAsAWhole(t *testing.T) {
 	expect := func(when string, cursor []store.Position) {
 		t.Helper()
 		whole, err := group.n.c.WholeShare(jobs)
-		if err != nil || !whole.Order.Active || whole.Members != 2 || !slices.Equal(whole.At[0], cursor) || !slices.Equal(whole.Redo, at7(90)) {
-			t.Errorf("%s: got %+v, %v", when, whole, err)
+		check(t, err)
+		if !whole.Order.Active || whole.Members != 2 || !slices.Equal(whole.At[0], cursor) || !slices.Equal(whole.Redo, at7(90)) {
+			t.Errorf("%s: got %+v", when, whole)
 		}
 	}
 	expect("at first", at7(100))

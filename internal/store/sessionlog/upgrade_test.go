@@ -157,7 +157,8 @@ func TestMigrationStopsAtUnknownKeys(t *testing.T) {
 		n := w.start(refused.fs)
 		w.runUntil("the upgrade is finalized", func() bool {
 			for q := range worldQueues {
-				w.appendHeartbeat(q, version03, math.MaxInt32) // it has read less, so n writes the reset
+				// That node has read less, so n writes the reset.
+				w.appendHeartbeat(q, version03, math.MaxInt32)
 			}
 			return n.isFinalized()
 		})

@@ -138,7 +138,11 @@ func TestAbandonedConnectRestoresNoWillAfterADisconnect(t *testing.T) {
 
 // Only the will's own user can cancel it. A new node allows the full grace period.
 func TestWhoMayUseTheWillGrace(t *testing.T) {
-	for principal, want := range map[string][]uint64{"p": nil, "thief": {1}} {
+	for _, c := range []struct {
+		principal string
+		after     int // seconds since the start of the new node
+		want      []uint64
+	}{{"p", 0, nil}, {"p", 9, nil}, {"thief", 9, []uint64{1}}} {
 		w := newWorld(t, 1)
 		w.connectWithWill(w.nodes[0], willOf(1, 0), 0)
 		w.nodes[0].stop(t)
@@ -146,12 +150,12 @@ func TestWhoMayUseTheWillGrace(t *testing.T) {
 
 		n := w.start(vfs.NewMem())
 		n.c.opts.WillGrace = 12 * time.Second
-		w.advance(9)
-		got := n.connect("c", store.Change{Principal: principal, Expiry: 1000})
+		w.advance(c.after)
+		got := n.connect("c", store.Change{Principal: c.principal, Expiry: 1000})
 		w.advance(7)
 		if !got.done || got.err != nil {
-			t.Errorf("%s got %+v", principal, got)
+			t.Errorf("%+v: got %+v", c, got)
 		}
-		w.wantPending(want...)
+		w.wantPending(c.want...)
 	}
 }
