@@ -31,6 +31,13 @@ func useSeveralQueues(t *testing.T) {
 	t.Cleanup(func() { queues = configured })
 }
 
+// useOneQueue is like useSeveralQueues, for a test in which all topics have to share a cursor.
+func useOneQueue(t *testing.T) {
+	configured := queues
+	queues = 1
+	t.Cleanup(func() { queues = configured })
+}
+
 // manyQueues makes the embedded store look like a store with several queues. As on RocketMQ, a
 // topic's hash selects its queue, and the queues are delivered concurrently. Offsets come from the
 // single underlying log, so they have gaps.

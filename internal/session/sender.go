@@ -85,14 +85,18 @@ func (out *sender) shrinkLocked() {
 
 // hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].
 func (out *sender) hasRoomLocked() bool {
-	return out.hasWindowRoomLocked() && out.resend.countQueuedLocked() == 0 &&
-		len(out.retained.overtaken) < maxOvertaken && !out.hasImportedLocked()
+	// An imported backlog is older than anything that catch-up or a group can deliver.
+	return out.hasWindowRoomLocked() && len(out.retained.overtaken) < maxOvertaken && !out.hasImportedLocked()
 }
 
 // hasWindowRoomLocked reports whether the send window and the connection have room for another
 // message. It is used instead of hasRoomLocked for messages that take priority over new ones, such
 // as retained messages.
 func (out *sender) hasWindowRoomLocked() bool {
+	// Queued resends do not count as unacknowledged, but they have their packet IDs, and go first.
+	if out.resend.countQueuedLocked() > 0 {
+		return false
+	}
 	return out.countFreeLocked() > 0 && !out.qos2.isFullLocked() && !out.order.isFullLocked() && !out.conn.Full()
 }
 
