@@ -127,9 +127,9 @@ func (out *sender) writeCopiesLocked(rec *store.Record, d *delivery, whole infli
 	out.order.holdCopiesLocked(waiting)
 }
 
-// holdCopiesLocked keeps the copies of a message until the client has room for them. They overfill
-// the window, so no other QoS 1 or 2 delivery starts before they are sent. The last one counts as
-// unsent, which holds back the QoS 0 messages on their topic.
+// holdCopiesLocked keeps the copies of a message until the client has room for them. No other QoS 1
+// or 2 delivery starts before they are sent; see isFullLocked. The last one counts as unsent, which
+// holds back the QoS 0 messages on their topic.
 func (o *ordering) holdCopiesLocked(copies []pendingDelivery) {
 	if len(copies) > 0 {
 		last := &copies[len(copies)-1]

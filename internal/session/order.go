@@ -66,9 +66,10 @@ func heldSize(rec *store.Record) int {
 	return heldOverhead + len(rec.Topic) + len(rec.Payload) + len(rec.Forward)
 }
 
-// isFullLocked reports whether so much is unsent that no further delivery may start.
+// isFullLocked reports whether so much is unsent that no further delivery may start. Only the
+// copies of one message can wait, and they may do so for an older message although there is room.
 func (o *ordering) isFullLocked() bool {
-	return o.state.p != nil && o.state.p.unsentBytes > maxUnsentBytes
+	return o.state.p != nil && (o.state.p.unsentBytes > maxUnsentBytes || o.holdsCopiesLocked())
 }
 
 // holdLocked copies a delivery so that it can be sent later. It returns false if a QoS 0 message

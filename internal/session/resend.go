@@ -265,13 +265,14 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 }
 
 // resendPublishLocked sends or drops the message of e, unless it has to wait for the authorization
-// server or the payload budget.
+// server, the copies of another message or the payload budget.
 func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record, imported bool) publishResult {
 	// The subscriptions and permissions may have changed since the first delivery, or even during
 	// the read, so the current ones decide.
 	*rec = *r.out.spellingLocked(rec, e.Group)
 	read, why := r.out.checkAssignedLocked(rec, e.Group)
-	if read == readPending || !r.out.holdPayloadLocked(rec, false) {
+	// If the message were split, its copies would displace those that are waiting.
+	if read == readPending || r.out.order.holdsCopiesLocked() || !r.out.holdPayloadLocked(rec, false) {
 		r.putBackLocked(e)
 		return publishWaits
 	}

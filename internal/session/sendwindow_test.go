@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -33,6 +34,51 @@ func TestRetainedMessageWaitsForDueResend(t *testing.T) {
 			resume()
 			sub.accept(sub.wantPublish("t", "unacknowledged", 1))
 			sub.accept(sub.wantRetained("state", "retained", qos))
+		})
+	}
+}
+
+// Copies that wait for an older message on their topic are not displaced by the copies of a new
+// message, or by those of a resend whose queue has recovered.
+func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
+	for _, next := range []string{"new message", "resend"} {
+		testutil.Simulate(t, next, func(t *testing.T) {
+			useSeveralQueues(t)
+			busy, other, unavailable := topicIn(0), topicIn(1), topicIn(2)
+			o, outage := withOutages()
+			s, stalling := withStalls(t)
+			b := newBroker(t, outage, stalling)
+			sub, _ := b.connect(mqtt.V5, "sub", keep)
+			sub.subscribeAs(1, "fair/#", 2)
+			sub.subscribeAs(2, "fair/+", 2)
+			sub.subscribeAs(3, unavailable, 2)
+			b.appendToLog(&store.Message{Topic: unavailable, QoS: 1})
+			withCopies(b)
+			b.restart()
+
+			// The window is full after the first copy of "newer".
+			o.set(queueOf(unavailable), true)
+			sub, _ = b.connect(mqtt.V5, "sub", keep, receiveMaximum(5))
+			pub, _ := b.connect(mqtt.V5, "pub")
+			pub.send(other, "two copies", 1)
+			others := []*mqtt.Publish{sub.wantPublish(other, "two copies", 1), sub.wantPublish(other, "two copies", 1)}
+			finish := s.keepSend2(1)
+			pub.send(busy, "older", 2)
+			pub.send(busy, "newer", 1)
+			for _, p := range others {
+				sub.accept(p)
+			}
+
+			want := []string{busy, busy, busy, other, other}
+			if next == "resend" {
+				o.set(queueOf(unavailable), false)
+				testutil.WaitUntil(time.Now().Add(2 * cursor.RetryAfter))
+				want = []string{busy, busy, busy, unavailable, unavailable, unavailable}
+			} else {
+				pub.send(other, "two copies", 1)
+			}
+			finish(nil)
+			sub.wantTopics(want...)
 		})
 	}
 }
