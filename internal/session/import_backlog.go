@@ -122,7 +122,7 @@ func (b *importedBacklog) sendNext() bool {
 	}
 	b.out.mu.Lock()
 	defer b.out.mu.Unlock()
-	if b.out.hasEnded() || (!skip && !b.deliverLocked(&rec)) {
+	if !b.mayContinueLocked() || (!skip && !b.deliverLocked(&rec)) {
 		b.out.awaitRoomLocked()
 		return false
 	}
@@ -131,11 +131,18 @@ func (b *importedBacklog) sendNext() bool {
 	return true
 }
 
+// mayContinueLocked reports whether the next message can be sent. The room that sendImported has
+// found may be gone, because the lock was released since, and a bridge can shrink its window.
+func (b *importedBacklog) mayContinueLocked() bool {
+	return !b.out.hasEnded() && b.out.hasWindowRoomLocked()
+}
+
 // sendOwn is sendNext for a published message, which catch-up would miss if the cursor passes it.
 func (b *importedBacklog) sendOwn() bool {
 	b.out.mu.Lock()
 	defer b.out.mu.Unlock()
-	if b.out.hasEnded() {
+	if !b.mayContinueLocked() {
+		b.out.awaitRoomLocked()
 		return false
 	}
 	if p := b.out.cursors.Find(b.Queue); p != nil && p.Next == b.From {

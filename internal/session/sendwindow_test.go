@@ -3,6 +3,7 @@ package session
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -81,4 +82,39 @@ func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
 			sub.wantTopics(want...)
 		})
 	}
+}
+
+// A bridge shrinks its window when a message that it had set aside is finished.
+func TestImportedMessageWaitsIfWindowShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, stalling := withStalls(t)
+		b := newBroker(t, stalling)
+		c := b.attachBridge()
+		b.detachBridge(c)
+		b.importBacklog(c.id, "first", "second")
+		c = b.attachBridge()
+		first := takeDelivery(t, c, "first")
+
+		resume := s.stall("Get")
+		c.SetWindow(2)
+		testutil.Settle(t)
+		c.SetWindow(1)
+		resume()
+		if got := c.Take(nil); len(got) > 0 {
+			t.Fatalf("got a message with the packet ID %d although the window is full", got[0].PacketID)
+		}
+		c.Ack(first)
+		takeDelivery(t, c, "second")
+	})
+}
+
+// takeDelivery expects exactly one message for a consumer.
+func takeDelivery(t *testing.T, c *Consumer, payload string) *Delivery {
+	t.Helper()
+	testutil.Settle(t)
+	got := c.Take(nil)
+	if len(got) != 1 || string(got[0].Payload) != payload {
+		t.Fatalf("the consumer got %+v, want %q", got, payload)
+	}
+	return &got[0]
 }
