@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
@@ -203,6 +204,9 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 // send adds a QoS 1 or 2 message to the window and sends it. For a persistent session, a QoS 2
 // delivery is recorded in the store first. The caller must have checked that there is room.
 func (out *sender) send(rec *store.Record, d *delivery) {
+	if invariant.Enabled {
+		out.checkAdmissionLocked()
+	}
 	if !d.retained {
 		out.retained.noteOvertakenLocked(rec)
 	}

@@ -187,6 +187,9 @@ func (b *broker) stop() {
 	if active, idle := b.m.active.appendTo(nil); b.m.Connected() == 0 && (len(active) > 0 || idle != Snapshot{}) {
 		b.t.Errorf("without clients, %d are active, and the idle ones add up to %+v", len(active), idle)
 	}
+	if held, payloads := b.m.heldQoS0.Load(), b.m.CatchUpBytes(); b.m.Connected() == 0 && (held != 0 || payloads != 0) {
+		b.t.Errorf("without clients, %d bytes of QoS 0 messages and %d bytes of payloads are charged", held, payloads)
+	}
 	b.m = nil
 }
 

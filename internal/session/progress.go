@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -83,6 +84,9 @@ func (pr *progressRecorder) isSettledLocked() bool {
 func (pr *progressRecorder) save(v []store.Position, now int64) {
 	pr.out.mu.Lock()
 	ch := pr.addToCheckpointLocked(v, now)
+	if invariant.Enabled {
+		pr.out.checkCheckpointLocked(v, ch)
+	}
 	pr.out.mu.Unlock()
 	if ch != nil {
 		pr.out.env.opts.Store.Change(ch, nil, 0)
@@ -202,6 +206,10 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 			}
 			reread[e.Topic] = true
 		}
+	}
+
+	if invariant.Enabled {
+		pr.out.checkProgressLocked(ch)
 	}
 	return ch
 }

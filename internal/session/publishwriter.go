@@ -3,6 +3,7 @@ package session
 import (
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/trace"
@@ -50,6 +51,9 @@ func (w *publishWriter) checkSize(rec *store.Record, d *delivery) bool {
 
 // write queues a message on the connection.
 func (w *publishWriter) write(rec *store.Record, d *delivery, id uint16) {
+	if invariant.Enabled {
+		w.checkWriteLocked(rec, d, id)
+	}
 	batch := w.joinOutputLocked(mqtt.PUBLISH, d.qos, len(rec.Payload))
 	if batch == nil {
 		w.env.stats.Out.publish(d.qos, 1, len(rec.Payload))

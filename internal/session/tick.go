@@ -86,6 +86,9 @@ func (c *Client) checkpoint(v []store.Position, now int64) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if invariant.Enabled && c.isLive() {
+		c.out.checkInvariantsLocked()
+	}
 	if c.isIdleLocked() {
 		c.m.active.makeIdleLocked(c)
 	}

@@ -11,6 +11,7 @@ package cursor
 import (
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -221,6 +222,9 @@ func (l List) Together(c *Cursor, spread func(store.Queue) []store.Queue) []Curs
 
 // Begin moves the cursors of a page to its start.
 func (l *List) Begin(p *Page) {
+	if invariant.Enabled {
+		l.checkBegin(p)
+	}
 	for _, from := range p.From {
 		c := l.At(from.Queue)
 		c.Next, c.Since, c.awaited = from.Offset, 0, 0
@@ -254,6 +258,9 @@ func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 	*tries = 0
 	for _, at := range p.Next {
 		if reached(at) {
+			if invariant.Enabled {
+				l.checkJoin(at)
+			}
 			l.At(at.Queue).Live = true // new messages wait for the lock that the caller holds
 		}
 	}

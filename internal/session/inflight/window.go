@@ -11,6 +11,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/invariant"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/receipt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -66,8 +67,7 @@ func (w *Window) Add(e Entry, limit int) uint16 {
 // has the same place in the order. The window must have fewer than 65,535 entries.
 func (w *Window) AddCopy(e Entry) uint16 {
 	e.PacketID = w.nextID()
-	w.slots[w.index(e.PacketID)] = e
-	w.used++
+	w.insert(&e)
 	return e.PacketID
 }
 
@@ -119,6 +119,9 @@ func (w *Window) Remove(id uint16) (Entry, bool) {
 	was := *e
 	*e = Entry{}
 	w.used--
+	if invariant.Enabled {
+		w.checkAfterChange(id)
+	}
 	return was, true
 }
 
@@ -152,8 +155,18 @@ func (w *Window) All() iter.Seq[*Entry] {
 func (w *Window) put(e Entry) {
 	w.order++
 	e.order = w.order
-	w.slots[w.index(e.PacketID)] = e
+	w.insert(&e)
+}
+
+func (w *Window) insert(e *Entry) {
+	if invariant.Enabled {
+		w.checkFreeSlot(e.PacketID)
+	}
+	w.slots[w.index(e.PacketID)] = *e
 	w.used++
+	if invariant.Enabled {
+		w.checkAfterChange(e.PacketID)
+	}
 }
 
 func (w *Window) index(id uint16) int { return int(id) & (len(w.slots) - 1) }
