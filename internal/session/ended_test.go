@@ -85,6 +85,7 @@ func TestBacklogSurvivesUnsubscribe(t *testing.T) {
 		"ended with QoS 0": {"+b b 0a/+ a/1 +a/# -a/+", "b", 0},
 		"lowered to QoS 0": {"+a/+ a/1 +a/# 0a/+", "a/1", 1},
 		"shared heir":      {"+a/+ a/1 +$share/g/a/# -a/+", "", 0},
+		"shared ended":     {"+b b +$share/g/a a +# -$share/g/a", "b", 0},
 		"heir too late":    {"+a/+ a/1 a/2 +a/1 -a/+ +a/2", "a/1", 1},
 		"heir ends":        {"+b +a/+ a/1 +a/# -a/+ -a/# +#", "", 1},
 		"chain":            {"+a/1 a/1 a/2 +a/+ -a/1 a/3 +# -a/+", "a/1 a/3", 2},
@@ -97,7 +98,7 @@ func TestBacklogSurvivesUnsubscribe(t *testing.T) {
 		"raised again":     {"+a a 0a,+a", "a", 0},
 		"beyond the limit": {"+a +b a b +# -a -b +c c +d -d ++ -c -# +# -+", "a b c", 4},
 	} {
-		for _, then := range []string{"clean", "connected", "reconnect", "crash"} {
+		for _, then := range []string{"clean", "connected", "resumed", "reconnect", "crash"} {
 			testutil.Simulate(t, name+"/"+then, func(t *testing.T) {
 				b := newBroker(t, func(b *broker) { b.limits.Subscriptions = 3 })
 				pub, _ := b.connect(mqtt.V5, "pub")
@@ -105,7 +106,13 @@ func TestBacklogSurvivesUnsubscribe(t *testing.T) {
 				if then == "clean" {
 					options = nil
 				}
+				if then == "resumed" {
+					b.sleep("sub", "earlier", 1)
+				}
 				sub, _ := b.connect(mqtt.V5, "sub", options...)
+				if then == "resumed" {
+					sub.edit(pub, "-earlier")
+				}
 				sub.full.Store(true)
 				sub.edit(pub, tt.script)
 				if n := b.countEnded("sub"); then != "clean" && n != tt.records {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -85,4 +86,55 @@ func TestCheckpointWhileEnding(t *testing.T) {
 		sub.accept(sub.wantPublish("t", "not sent", 1))
 		sub.nothing()
 	})
+}
+
+// A consumer stores its own progress, so a client that delays the checkpoint does not make it
+// repeat its messages after a crash.
+func TestConsumerProgressDoesNotWaitForCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, noTicks)
+		c := b.attachBridge()
+		slow, _ := b.connect(mqtt.V5, "slow", keep)
+		slow.subscribe("t/#", 1)
+		b.m.checkpoint(nil) // makes both sessions rely on checkpoints
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t/a", "forwarded", 1)
+		c.Ack(takeDelivery(t, c, "forwarded"))
+		b.m.checkpoint(nil)
+		pub.send("t/a", "next", 1)
+
+		left := b.fs.CrashClone(vfs.CrashCloneCfg{})
+		b.detachBridge(c)
+		b.stop()
+		b.fs = left
+		b.start()
+		takeDelivery(t, b.attachBridge(), "next")
+	})
+}
+
+// When a fleet returns, every node has to read each Progress change. A device that acknowledges its
+// backlog by the second checkpoint writes only one, and a slower one waits no longer than that.
+func TestReturningDeviceWritesOneProgress(t *testing.T) {
+	for _, acknowledges := range []bool{true, false} {
+		testutil.Simulate(t, fmt.Sprint("acknowledges=", acknowledges), func(t *testing.T) {
+			h, with := hooked()
+			b := newBroker(t, noTicks, with)
+			b.sleep("sub", "t", 1)
+			pub, _ := b.connect(mqtt.V5, "pub")
+			pub.send("t", "missed", 1)
+			written := 0
+			h.on(store.Progress, func(*store.Change) { written++ })
+
+			sub, _ := b.connect(mqtt.V5, "sub", keep)
+			missed := sub.wantPublish("t", "missed", 1)
+			b.m.checkpoint(nil)
+			if acknowledges {
+				sub.accept(missed)
+			}
+			b.m.checkpoint(nil)
+			if written != 1 {
+				t.Errorf("%d Progress changes, want 1", written)
+			}
+		})
+	}
 }

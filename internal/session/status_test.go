@@ -61,6 +61,20 @@ func TestRepeatedSubscriptionGetsOnlyReadableStatus(t *testing.T) {
 	})
 }
 
+// Retain Handling 1 applies to $SYS values as to other retained messages [MQTT-3.3.1-10].
+func TestStatusOnlyForNewSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const version = "$SYS/broker/version"
+		b := newBroker(t, meta)
+		b.m.SetStatus(map[string]string{version: "v"})
+		cl, _ := b.connect(mqtt.V5, "monitor")
+		cl.subscribe(version, 0, handling(retainIfNew))
+		cl.wantRetained(version, "v", 0)
+		cl.subscribe(version, 0, handling(retainIfNew))
+		cl.nothing()
+	})
+}
+
 func TestStatusChangesRightAfterSuback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "$SYS/broker/uptime"

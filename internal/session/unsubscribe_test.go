@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"slices"
@@ -164,6 +165,27 @@ func TestEndedFiltersWhileMemoryIsShort(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A user beyond its share of the memory keeps only a few ended filters, and loses nothing.
+func TestEndedFiltersBeyondMemoryShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.pressure.IsolateUsers = true })
+		pub, _ := b.connect(mqtt.V5, "pub")
+		sub, _ := b.connect(mqtt.V5, "sub", as("sub"), keep)
+		sub.full.Store(true)
+		sub.edit(pub, numberedSteps("+a/%d", 20)+" a/0 a/19 +a/#")
+
+		once, cancel := context.WithCancel(t.Context())
+		cancel()
+		const tinyHeap = 1000
+		b.pressure.Watch(once, tinyHeap, func(bool) int64 { return 0 }, nil)
+		sub.edit(pub, numberedSteps("-a/%d", 20))
+		if n := b.countEnded("sub"); n > fewSubscriptions+1 {
+			t.Errorf("%d ended filters are kept", n)
+		}
+		sub.drain("a/0", "a/19")
+	})
 }
 
 func TestQuietCleanSessionFreesEndedFilters(t *testing.T) {

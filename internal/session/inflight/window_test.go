@@ -81,6 +81,41 @@ func TestWindowAllIDs(t *testing.T) {
 	}
 }
 
+// A damaged session may list the packet ID 0, or another one twice. Neither adds an entry.
+func TestWindowIgnoresInvalidIDs(t *testing.T) {
+	var w Window
+	for offset, id := range []uint16{1, 3, 0, 1} {
+		e := entry(int64(offset))
+		e.PacketID = id
+		w.Restore(e)
+	}
+	if _, removed := w.Remove(0); removed || w.Len() != 2 || w.Get(1).At.Offset != 0 {
+		t.Errorf("removed the packet ID 0: %t; the window holds %+v", removed, w.InOrder())
+	}
+}
+
+// A token that is not pending must not acknowledge the message that now has its slot.
+func TestAckRingIgnoresOtherTokens(t *testing.T) {
+	var r AckRing
+	const taken = 20
+	for range taken {
+		r.Complete(r.Push(1), mqtt.Success)
+		r.Take()
+	}
+	pending := r.Push(2)
+	for token := range uint64(2 * taken) {
+		if _, ok := r.PacketID(token); ok != (token == pending) {
+			t.Errorf("token %d is pending: %t", token, ok)
+		}
+		if token != pending {
+			r.Complete(token, mqtt.Success)
+		}
+	}
+	if id, _, ok := r.Take(); ok {
+		t.Errorf("packet ID %d was acknowledged", id)
+	}
+}
+
 // Acknowledgments are taken in order of arrival, regardless of the order of completion.
 func TestAckRingOrder(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 7))
