@@ -174,6 +174,10 @@ func (r *resender) takeNext(tookAny bool) (e inflight.Entry, step resendStep) {
 		return e, resendFinished
 	}
 
+	// Waiting copies are normally sent after an acknowledgment. None comes if the messages before
+	// them were revoked, and the copies would then keep those from leaving the queue.
+	r.out.order.sendCopiesLocked()
+
 	s := r.state.edit()
 	e = s.queue[0]
 	// This connection may have a lower Receive Maximum than the last one, but that limits only

@@ -84,6 +84,25 @@ func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
 	}
 }
 
+// A message with waiting copies is revoked, together with the older one that it waits for. No
+// acknowledgment will come for either, and later messages must not wait for one.
+func TestRevokedCopiesDoNotBlock(t *testing.T) {
+	for limit := uint16(2); limit <= 3; limit++ {
+		testutil.Simulate(t, fmt.Sprint("Receive Maximum ", limit), func(t *testing.T) {
+			s, stalling := withStalls(t)
+			b := newBroker(t, withCopies, stalling, ruled(rulesOf(t, "topic #")))
+			sub, pub := b.overlapping(2, keep, receiveMaximum(limit))
+			finish := s.keepSend2(1)
+			pub.send("a/b", "older", 2)
+			pub.send("a/b", "newer", 1)
+			b.m.SetRules(rulesOf(t, "topic a"))
+			finish(nil)
+			pub.send("a", "allowed", 1)
+			sub.wantTopics("a")
+		})
+	}
+}
+
 // A bridge shrinks its window when a message that it had set aside is finished.
 func TestImportedMessageWaitsIfWindowShrinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
