@@ -11,10 +11,26 @@ import (
 
 // In a cluster, a replay first waits until the node's view of the retained messages has caught up.
 // The client's task ends meanwhile, and the store schedules it again.
+//
+// Five flags of a replay say how far it has come. They are set in this order:
+//
+//   - routed: the subscription is in the router, so the wait may start. An earlier wait would miss
+//     a message that is published before live delivery begins.
+//   - extended: the wait has been repeated, which is rare; see extendWaitLocked.
+//   - begun: the wait is over, and the first page is being read. The replay may now have passed any
+//     topic, so it can no longer cover a late message.
+//   - read: the last page has been read, so the replay no longer needs the view.
+//   - unverified is set only for the replay of one late message, which starts with routed, begun
+//     and read set. It still needs the view, to find out whether that message is current.
+//     verifyLate clears the flag.
+//
+// If the view falls back after a wait, the replay keeps its flags and waits again.
 
 // needsWaitLocked reports whether r depends on the view.
 func (r *replay) needsWaitLocked() bool {
-	return r.routed && !r.sub.Ended && (!r.read || r.unverified)
+	isActive := r.routed && !r.sub.Ended
+	hasToRead := !r.read || r.unverified
+	return isActive && hasToRead
 }
 
 // beginWaitsLocked starts the waits of all replays at once, so that their times do not add up.
@@ -33,11 +49,16 @@ func (rd *retainedDelivery) beginWaitsLocked() {
 // extendWaitLocked repeats the wait of r if QoS 0 messages may have been dropped during it because
 // of maxOvertaken, so that r finds them. It does so only once, because the traffic may never end.
 func (rd *retainedDelivery) extendWaitLocked(r *replay) {
-	if len(rd.overtaken) >= maxOvertaken && !r.begun && !r.extended && r.wait != nil && r.wait.IsOver() {
+	mayHaveDropped := len(rd.overtaken) >= maxOvertaken
+	// Once reading has begun, another wait would not bring back the topics that r has passed.
+	mayRepeat := !r.begun && !r.extended
+	if mayHaveDropped && mayRepeat && r.wait != nil && r.wait.IsOver() {
 		r.wait, r.extended = nil, true
 	}
 }
 
+// isWaitingLocked is false once the subscription has ended, because the later replays would wait
+// for nothing.
 func (r *replay) isWaitingLocked() bool { return r.wait != nil && !r.sub.Ended && !r.wait.IsOver() }
 
 func (r *replay) cancelWaitLocked() {
@@ -102,6 +123,8 @@ func (rd *retainedDelivery) coverLateLocked(s *subscription, topic string) *repl
 	if _, lags := rd.env.opts.Store.(store.RetainedView); !lags {
 		return nil
 	}
+
+	// SUBSCRIBE started no replay because the view had no retained messages, but it was lagging.
 	if s.replayOmitted {
 		s.replayOmitted = false
 		r := rd.beginReplayLocked(s)
@@ -111,7 +134,9 @@ func (rd *retainedDelivery) coverLateLocked(s *subscription, topic string) *repl
 	}
 
 	for _, r := range rd.replays {
-		if r.sub == s && !r.begun && (r.wait == nil || r.wait.Covers(topic)) {
+		// A wait that has not started yet will outlast every change that is known now.
+		hasYetToRead := r.sub == s && !r.begun
+		if hasYetToRead && (r.wait == nil || r.wait.Covers(topic)) {
 			return r
 		}
 	}
