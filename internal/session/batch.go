@@ -137,6 +137,8 @@ func (in *receiver) flush() error {
 func (in *receiver) admit(messages []store.Message, ids []uint16) (n int, token uint64, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+
+	// A QoS 1 message is always new, even if it has the packet ID of an unreleased QoS 2 message.
 	qos := messages[0].QoS
 	if qos == 2 && in.ackDuplicateLocked(ids[0]) {
 		return 0, 0, nil
@@ -144,6 +146,7 @@ func (in *receiver) admit(messages []store.Message, ids []uint16) (n int, token 
 	if err := in.awaitQuotaLocked(); err != nil || !in.takesPublishesLocked() {
 		return 0, 0, err
 	}
+
 	for room := min(len(ids), in.freeQuotaLocked()); n < room; n++ {
 		if qos == 1 {
 			token = in.qos1.Push(ids[n])

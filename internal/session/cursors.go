@@ -43,9 +43,11 @@ func (cs *logCursors) isResumed() bool { return cs.offlineSince != 0 }
 // hadPassed reports whether an earlier connection of the session was already beyond a live message.
 // A node starts early in a queue that was unavailable when it began to watch it.
 func (cs *logCursors) hadPassed(at store.Position) bool {
+	// A QoS 0 message of the embedded store has no offset, and is always new.
 	if at.Offset < 0 || !cs.isResumed() {
 		return false
 	}
+
 	p := cs.Find(at.Queue)
 	return p != nil && at.Offset < min(p.Resumed, p.Next)
 }
@@ -56,10 +58,13 @@ func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
 	var since int64
 	for i := 0; i < len(subs) && cs.isResumed(); i++ {
 		s := subs[i]
-		if s.share == "" && (since == 0 || s.Since < since) && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
+		isOldestSoFar := since == 0 || s.Since < since
+		if s.share == "" && isOldestSoFar && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
 			since = s.Since
 		}
 	}
+
+	// offlineSince is always early enough. A later time only saves reading.
 	cs.List = append(cs.List, cursor.Cursor{Queue: q, Live: !cs.isResumed(), Since: cmp.Or(since, cs.offlineSince)})
 	return &cs.List[len(cs.List)-1]
 }
@@ -67,10 +72,12 @@ func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
 // addFor adds the cursors of the new subscription s. It leaves out the queues that another one
 // covers, because messages below the start of s may still be on their way to that subscription.
 func (cs *logCursors) addFor(s *subscription, all []*subscription) {
+	// AddLive would ignore these queues too. Leaving them out usually saves the search below.
 	start := slices.DeleteFunc(slices.Clone(s.Start), func(p store.Position) bool {
 		c := cs.Find(p.Queue)
 		return c != nil && (c.Next > 0 || !c.Live)
 	})
+
 	for i := 0; i < len(all) && len(start) > 0; i++ {
 		if other := all[i]; other != s && other.share == "" {
 			covered := cs.env.opts.Store.Queues(other.Filter)
@@ -126,7 +133,7 @@ func (cs *logCursors) nextIn(q store.Queue) int64 {
 	switch p := cs.Find(q); {
 	case p == nil && cs.isResumed(): // none of its subscriptions has a start in q
 		return math.MaxInt64
-	case p == nil:
+	case p == nil: // q is new, and its first messages may be on their way through the router
 		return cs.env.opts.Router.Done(q)
 	case p.Live:
 		return max(p.Next, cs.env.opts.Router.Done(q))
@@ -146,6 +153,9 @@ func (cs *logCursors) rewind(to store.Position) (was int64, moved bool) {
 	if p.Live { // the router may have matched its current batch without the new subscription
 		p.Live, p.Next = false, max(p.Next, cs.env.opts.Router.Done(to.Queue))
 	}
+
+	// A cursor without an offset is in a queue that is younger than a subscription, and so begins
+	// before all of its messages.
 	if p.Since != 0 || p.Next <= to.Offset {
 		return 0, false
 	}

@@ -66,11 +66,15 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 			rec, subs = other, out.subs.indexLocked(out.id).match(nil, other.Topic)
 		}
 	}
+
+	// While the session is being resumed, the router may know only some of its subscriptions. If
+	// another one asks for QoS 1 or 2, catch-up would deliver the message a second time.
 	d, result := out.merge(rec, subs)
-	// while the session is being resumed, the router may know only some of its subscriptions
-	if result == selected && d.qos == 0 && rec.QoS > 0 && len(out.subs.all) > 1 {
+	isDowngraded := result == selected && d.qos == 0 && rec.QoS > 0
+	if isDowngraded && len(out.subs.all) > 1 {
 		d, result = out.mergeMatchingLocked(rec)
 	}
+
 	switch {
 	case result == unwanted:
 		if out.env.opts.Tracer.Enabled() {
@@ -91,13 +95,14 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 }
 
 // denyLiveLocked drops a live message that the client may not read, unless catch-up decides about
-// it.
+// it. Catch-up skips QoS 0 deliveries, so those are always counted here.
 func (out *sender) denyLiveLocked(rec *store.Record, qos byte) {
 	if p := out.cursors.Find(rec.Queue); qos > 0 && p != nil {
-		if !p.Live || rec.Offset < p.Next {
+		leftToCatchUp, alreadyCounted := !p.Live, rec.Offset < p.Next
+		if leftToCatchUp || alreadyCounted {
 			return
 		}
-		p.MoveTo(rec.Offset + 1)
+		p.MoveTo(rec.Offset + 1) // or catch-up could find the message, and count it again
 	}
 	out.drop(rec, drop.Denied)
 }
@@ -117,7 +122,8 @@ func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d deli
 	}
 
 	out.merged.edit().ids = d.ids
-	if (len(d.ids) > 1 || d.unidentified) && out.sendsCopies() {
+	hasSeveralIdentifiers := len(d.ids) > 1 || d.unidentified
+	if hasSeveralIdentifiers && out.sendsCopies() {
 		d.copies = out.splitLocked(rec, subs, d.ids)
 	}
 	return d, result
@@ -170,18 +176,20 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	p := out.cursors.Find(rec.Queue)
 	if p == nil {
 		p = out.cursors.addForLive(rec.Queue, d.p2p, out.subs.all)
-		if !p.Live {
+		if !p.Live { // nothing else would start catch-up in a queue that was just discovered
 			out.schedule()
 		}
 	}
+
 	if !p.Live {
 		out.postponed++
 		out.publishers.edit().Add(rec.Publisher.Client, 1)
 		return
 	}
-	if rec.Offset < p.Next {
+	if rec.Offset < p.Next { // catch-up was ahead of the router
 		return
 	}
+
 	read := out.authz.checkReadLocked(rec.Topic)
 	if !out.order.sendHeldBeforeLocked(rec.Position) || !out.hasRoomLocked() || read == readPending || !out.affordsLocked(rec) {
 		out.cursors.fallBehind(p, rec.Offset)
@@ -192,6 +200,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 		}
 		return
 	}
+
 	p.MoveTo(rec.Offset + 1)
 	if read == readAllowed {
 		out.send(rec, d)
@@ -207,6 +216,7 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if invariant.Enabled {
 		out.checkAdmissionLocked()
 	}
+
 	if !d.retained {
 		out.retained.noteOvertakenLocked(rec)
 	}
@@ -214,12 +224,14 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if out.dropIfExpired(rec) || !out.writer.fits(rec, d) {
 		return
 	}
+
 	e := inflight.Entry{Inflight: store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained, Copy: d.copy}}
 	out.progress.trackLocked(&e, rec.Topic)
 	id := out.window.Add(e, out.window.limit)
 	if receipt.IsMarked(rec) {
 		out.expectReceiptLocked(rec, id)
 	}
+
 	if d.qos == 2 && out.expiry != 0 {
 		out.qos2.startLocked(rec, d, id)
 		return
@@ -259,10 +271,12 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 
 // sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
 func (out *sender) sendStatusLocked(s *subscription, all []store.Record) {
-	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever ||
-		(s.retainHandling == retainIfNew && s.replaces) {
+	// [MQTT-3.3.1-10] [MQTT-3.3.1-11]
+	declinesRetained := s.retainHandling == retainNever || (s.retainHandling == retainIfNew && s.replaces)
+	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || declinesRetained {
 		return
 	}
+
 	for i := range all {
 		rec := &all[i]
 		if !topic.Match(s.Filter, rec.Topic) {
@@ -288,6 +302,9 @@ func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
 	if may == nil {
 		return true
 	}
+
+	// A filter can be denied although no rule forbids the topic, so the topic decides only if no
+	// subscription matches any longer.
 	allowed, matched := out.subs.mayReadLocked(out.id, rec.Topic, group)
 	return allowed || (!matched && may.MayRead(rec.Topic).Allowed)
 }
@@ -307,7 +324,8 @@ func (out *sender) checkAssignedLocked(rec *store.Record, group string) (read re
 	return out.authz.checkReadLocked(rec.Topic), drop.DeniedByServer
 }
 
-// mayContinueLocked reports whether a QoS 1 or 2 delivery that had to wait is still to be sent.
+// mayContinueLocked reports whether a QoS 1 or 2 delivery that had to wait is still to be sent. The
+// client may have acknowledged its packet ID in the meantime, which removes or releases its entry.
 func (out *sender) mayContinueLocked(b *pendingDelivery) bool {
 	e := out.window.Get(b.id)
 	return e != nil && !e.Released && !out.isRevokedLocked(b, e)

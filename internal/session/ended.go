@@ -89,7 +89,7 @@ func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change 
 	}
 	changes := out.retireEndedLocked()
 	limit, key := out.env.opts.Limits.Subscriptions, "maxSubscriptions"
-	if limit > fewSubscriptions && out.lacksMemoryFor(records) {
+	if limit > fewSubscriptions && out.lacksMemoryFor(records) { // a shortage only ever lowers the limit
 		limit, key = fewSubscriptions, "memoryLimit"
 	}
 
@@ -140,7 +140,8 @@ func oncePerQueue(find func(store.Queue) int64) func(store.Queue) int64 {
 	}
 }
 
-// hasBacklog reports whether s is a filter whose messages wait in the log for this session.
+// hasBacklog reports whether s is a filter whose messages wait in the log for this session. Those
+// of a shared subscription belong to its group, and an heir would get them a second time.
 func (s *subscription) hasBacklog() bool { return s.QoS > 0 && s.share == "" && !s.p2p() }
 
 func startIn(start []store.Position, q store.Queue) int64 {

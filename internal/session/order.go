@@ -101,7 +101,8 @@ func (o *ordering) releaseQoS0Locked(h *heldMessage) bool {
 	return false
 }
 
-// discardLocked discards the held messages when the connection ends.
+// discardLocked discards the held messages when the connection ends. It may be called repeatedly,
+// and must return their bytes to the node's budget only once.
 func (o *ordering) discardLocked() {
 	o.out.env.heldQoS0.Add(-int64(o.state.get().bytes))
 	o.state = rare[orderingState]{}
@@ -127,9 +128,10 @@ func (o *ordering) noteUnsentLocked(rec *store.Record, d *delivery) {
 // waiting for it.
 func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
 	t, found := o.state.get().unsent[rec.Topic]
-	if !d.unsent || !found {
+	if !d.unsent || !found { // the topic is missing only after discardLocked
 		return
 	}
+
 	s := o.state.edit()
 	wasFull := s.unsentBytes > maxUnsentBytes
 	s.unsentBytes -= heldSize(rec)
@@ -137,12 +139,12 @@ func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
 	for ; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
 		h := &t.held[0]
 		s.unsentBytes -= heldSize(&h.rec)
-		e := o.out.window.Get(h.id)
-		if (h.qos == 0 && o.releaseQoS0Locked(h)) || (h.qos > 0 && e != nil && !o.out.isRevokedLocked(&h.pendingDelivery, e)) {
+		if o.releaseHeldLocked(h) {
 			o.out.writer.write(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
 	}
+
 	if wasFull && s.unsentBytes <= maxUnsentBytes {
 		o.out.continueDeliveryLocked()
 	}
@@ -151,6 +153,14 @@ func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
 	} else {
 		s.unsent[rec.Topic] = t
 	}
+}
+
+// releaseHeldLocked reports whether a message that has waited for an older one is still to be sent.
+func (o *ordering) releaseHeldLocked(h *heldMessage) bool {
+	if h.qos == 0 {
+		return o.releaseQoS0Locked(h)
+	}
+	return o.out.mayContinueLocked(&h.pendingDelivery)
 }
 
 // writeLocked sends a QoS 0 or 1 message, or holds it until the unsent messages on its topic have
@@ -178,6 +188,7 @@ func (o *ordering) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 	if !follows && (!rec.Retain || !o.hasBacklogLocked(rec.Queue, subs)) {
 		return false
 	}
+
 	after := rec.Offset
 	if after < 0 { // the embedded store assigns no offset to a QoS 0 message
 		after = o.out.env.opts.Store.Next(rec.Queue)
@@ -185,8 +196,9 @@ func (o *ordering) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 			after = min(after, at.Offset)
 		}
 	}
+
 	if o.holdForBacklogLocked(rec, d, after) {
-		o.out.retained.noteOvertakenLocked(rec)
+		o.out.retained.noteOvertakenLocked(rec) // or a pending replay would send it a second time
 		// It may wait in memory for a whole outage, and a restart must not lose the change.
 		if c := o.out.consumer(); c != nil && rec.Retain {
 			c.inbox.noteMissed(rec.Topic)
@@ -206,8 +218,11 @@ func (o *ordering) holdReplayedLocked(r *replay, rec *store.Record, d *delivery)
 	if after < 0 {
 		after = r.readAt
 	}
+
+	// A subscription with QoS 0 has no backlog, and need not wait for that of another one.
 	p := o.out.cursors.Find(rec.Queue)
-	return r.sub.QoS > 0 && p != nil && !p.Live && p.Next < after && o.holdForBacklogLocked(rec, d, after)
+	hasOlderUnread := p != nil && !p.Live && p.Next < after
+	return r.sub.QoS > 0 && hasOlderUnread && o.holdForBacklogLocked(rec, d, after)
 }
 
 // holdForBacklogLocked holds a QoS 0 message until the session has read the message's queue up to

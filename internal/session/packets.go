@@ -138,10 +138,12 @@ func (c *Client) Quiet() {
 	defer c.mu.Unlock()
 	c.out.shrinkLocked()
 	c.in.qos1.Shrink()
+	// Without the packet IDs of its unreleased messages, a duplicate would be stored again.
 	if q := c.in.qos2.p; q != nil && q.acks.Len()+q.received.Len() == 0 {
 		c.in.qos2.p = nil
 		c.recountMemoryLocked()
 	}
+
 	if c.out.cursors.Live() { // catch-up reads again if the index changes
 		c.subs.index = nil
 	}

@@ -55,7 +55,7 @@ func (pr *progressRecorder) buildChangeBeforeLocked(next *inflight.Entry) *store
 			}
 		}
 	}
-	pr.hasUnrecordedQoS1 = found
+	pr.hasUnrecordedQoS1 = found // saves the next QoS 2 delivery this search
 	return nil
 }
 
@@ -111,6 +111,7 @@ func (pr *progressRecorder) addToCheckpointLocked(v []store.Position, now int64)
 		}
 		return nil
 	}
+
 	live := pr.out.cursors.Live()
 	holds := pr.follows && pr.delaysCheckpointLocked(v)
 	switch {
@@ -119,13 +120,21 @@ func (pr *progressRecorder) addToCheckpointLocked(v []store.Position, now int64)
 	case pr.delayingSince == 0:
 		pr.delayingSince = now
 	}
-	write := pr.stale || (live && !pr.follows && len(pr.out.cursors.List) > 0) || (holds && now-pr.delayingSince >= maxDelay)
-	if write && !pr.follows && !pr.due && (!live || pr.out.window.Len() > 0) {
+
+	// These conditions decide only how many records are written, and how much a crash repeats.
+	// Whenever the session follows the checkpoint, lowerToOwnLocked keeps its messages safe.
+	canFollow := live && !pr.follows && len(pr.out.cursors.List) > 0
+	delaysTooLong := holds && now-pr.delayingSince >= maxDelay
+	write := pr.stale || canFollow || delaysTooLong
+	mayPostpone := !pr.follows && !pr.due
+	isBusy := !live || pr.out.window.Len() > 0
+	if write && mayPostpone && isBusy {
 		// A device that has just reconnected has acknowledged nothing yet, so there is no progress
 		// to record. By the next tick the device has usually caught up, and then needs only one
 		// record.
 		write, pr.due = false, true
 	}
+
 	var ch *store.Change
 	if write {
 		ch = pr.buildChangeLocked()
@@ -188,6 +197,7 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 		Kind: store.Progress, Client: pr.out.id, Follows: pr.follows,
 		Cursor: pr.out.cursors.Positions(pr.out.env.opts.Router.Done),
 	}
+
 	var reread map[uint32]bool // by inflight.Entry.Topic
 	for _, e := range pr.out.window.InOrder() {
 		switch {

@@ -86,7 +86,7 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 	s.unrecorded[0] = pendingDelivery{}
 	s.unrecorded = s.unrecorded[1:]
 	e := q.out.window.Get(b.id)
-	if e == nil { // acknowledged before it was sent
+	if e == nil { // acknowledged before it was sent, but later messages may be waiting for it
 		q.out.order.noteSentLocked(&b.rec, &b.delivery)
 		q.out.mu.Unlock()
 		return true, true

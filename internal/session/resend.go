@@ -87,6 +87,8 @@ func (r *resender) defersSharedLocked() bool {
 	return slices.ContainsFunc(r.state.get().deferred, func(e inflight.Entry) bool { return e.Group != "" })
 }
 
+// noteCaughtUpLocked forgets the store's error, unless it still explains a wait. The resend of a
+// group's message can be deferred although the session has no cursor to catch up with.
 func (r *resender) noteCaughtUpLocked() {
 	if r.state.p != nil && !r.hasPendingLocked() {
 		r.state.p.err = nil
@@ -184,7 +186,9 @@ func (r *resender) takeNext(tookAny bool) (e inflight.Entry, step resendStep) {
 	// PUBLISH packets [MQTT-3.3.4-9].
 	isPublish := !e.Released
 	exceedsWindow := isPublish && r.out.countUnacknowledgedLocked() >= r.out.window.limit
-	if r.out.conn.Full() || r.out.qos2.isFullLocked() || exceedsWindow {
+	// Each resend is read into memory, where it stays until the client takes it.
+	buffersAreFull := r.out.conn.Full() || r.out.qos2.isFullLocked()
+	if buffersAreFull || exceedsWindow {
 		r.out.awaitRoomLocked()
 		return e, resendStopped
 	}
@@ -320,8 +324,10 @@ func (r *resender) putBackLocked(e *inflight.Entry) {
 // wasReceivedLocked reports whether the client has sent PUBREC for e since e was queued. A PUBACK
 // does not cancel a resend, because after a crash its packet ID may belong to another message.
 func (r *resender) wasReceivedLocked(e *inflight.Entry) bool {
+	// While e was deferred, its packet ID may even have been given to another message.
 	current := r.out.window.Get(e.PacketID)
-	return e.QoS == 2 && (current == nil || current.Released || current.At != e.At)
+	isCompleted := current == nil || current.At != e.At
+	return e.QoS == 2 && (isCompleted || current.Released)
 }
 
 // deferLocked postpones the resend of a message whose queue is unavailable. Newer messages
@@ -375,12 +381,16 @@ func (r *resender) abandon(e *inflight.Entry, requeue bool) {
 		_ = r.out.qos2.pubrec(e.PacketID, mqtt.Success) // fails only for a QoS 1 message
 		return
 	}
+
 	r.out.mu.Lock()
-	_, was := r.out.window.Remove(e.PacketID)
+	_, wasInFlight := r.out.window.Remove(e.PacketID)
 	r.out.mu.Unlock()
-	if was && requeue {
+
+	switch {
+	case !wasInFlight: // a PUBACK has completed the message, so no other member may get it
+	case requeue:
 		r.out.env.groups.Requeue(e.Group, []store.Position{e.At})
-	} else if was && e.Group != "" {
+	case e.Group != "":
 		r.out.env.groups.Acked(e.Group, e.At)
 	}
 }
@@ -391,6 +401,8 @@ func (r *resender) retryLaterLocked(cause error) {
 	if r.state.get().retrying || r.out.hasEnded() {
 		return
 	}
+
+	// With a timer for each failed read, the retries of several queues would multiply.
 	r.state.edit().retrying = true
 	time.AfterFunc(cursor.RetryAfter, func() {
 		r.out.mu.Lock()

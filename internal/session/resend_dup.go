@@ -33,7 +33,8 @@ func (r *resender) sentUpToLocked(next []store.Position) []store.Position {
 	return v
 }
 
-// hasEndsToFindLocked reports whether findUnknownEnds should run now.
+// hasEndsToFindLocked reports whether findUnknownEnds should run now. After a failure it waits for
+// the retry, or every page from the other queues would be preceded by a lookup that times out.
 func (r *resender) hasEndsToFindLocked() bool {
 	return !r.out.hasEnded() && !r.state.get().retrying && slices.ContainsFunc(r.dupBelow,
 		func(end store.Position) bool { return end.Offset == store.UnknownEnd })

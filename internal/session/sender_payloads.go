@@ -32,10 +32,15 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 // most of them. Otherwise, Drained, an acknowledgment or a store.Completion tries again later.
 func (out *sender) releasePayloadsLocked() {
 	held := out.payloads.get()
-	if len(held) == 0 || (!out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full())) {
+	if len(held) == 0 {
 		return
 	}
-	if out.hasEnded() && out.conn.Full() {
+
+	ended := out.hasEnded()
+	if !ended && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full()) {
+		return
+	}
+	if ended && out.conn.Full() { // the client has gone without reading them
 		out.env.payloads.reverse()
 	}
 	out.env.payloads.release(held)

@@ -83,7 +83,8 @@ func (w *Window) nextID() uint16 {
 	}
 }
 
-// Restore inserts e under its existing packet ID, as the newest entry.
+// Restore inserts e under its existing packet ID, as the newest entry. It ignores an ID that is 0
+// or in use, which a damaged session may list.
 func (w *Window) Restore(e Entry) {
 	if e.PacketID == 0 || w.Get(e.PacketID) != nil {
 		return
@@ -95,7 +96,7 @@ func (w *Window) Restore(e Entry) {
 		w.grow(2 * len(w.slots)) // at 65,536 slots, no two IDs collide
 	}
 	w.put(e)
-	w.last = e.PacketID
+	w.last = e.PacketID // any free ID would do, but continuing the sequence delays their reuse
 }
 
 // Get returns the entry with the given packet ID, or nil if there is none. The pointer is valid
