@@ -60,6 +60,20 @@ func TestDeniedMessageIsCountedOnce(t *testing.T) {
 	}
 }
 
+// The first message from a queue that was discovered after SUBSCRIBE may be a denied one.
+func TestDeniedMessageInNewQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, late := withLateQueue("t/denied")
+		b := newBroker(t, late, ruled(rulesOf(t, "topic read t/allowed")))
+		sub, _ := b.connect(mqtt.V5, "sub")
+		sub.subscribe("t/+", 1)
+		l.there.Store(true)
+		b.appendToLog(&store.Message{Topic: "t/denied", QoS: 1})
+		sub.nothing()
+		b.wantDropped(drop.Denied, 1)
+	})
+}
+
 // Catch-up skips a client's own messages under No Local, which is not a drop.
 func TestUnwantedBacklogIsNotCountedAsDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -8,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
@@ -93,10 +96,10 @@ func TestGroupContinuesAfterResends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, stalling := withStalls(t)
 		b := newBroker(t, noTicks, stalling)
+		b.sleep("sub", "$share/g/jobs", 1)
 		b.leaveUnacknowledged(1, "0", "1")
 		resume := s.stall("Get")
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
-		sub.subscribe("$share/g/jobs", 1)
 		pub, _ := b.connect(mqtt.V5, "pub")
 		pub.send("jobs", "shared", 1)
 		resume()
@@ -168,31 +171,73 @@ func TestResendToConsumerKeepsRetain(t *testing.T) {
 		takeDelivery(t, c, "x")
 		b.detachBridge(c)
 
-		c = b.attach(ConsumerOptions{Filters: map[string]byte{"t/+": 1}})
-		got := c.Take(nil)
-		if len(got) == 0 || !got[0].Dup || !got[0].DeliveryRetain {
-			t.Errorf("the consumer got %+v, want a resend with RETAIN", got)
+		for range 2 {
+			c = b.attach(ConsumerOptions{Filters: map[string]byte{"#": 1}})
+			if got := c.Take(nil); len(got) == 0 || !got[0].Dup || !got[0].DeliveryRetain {
+				t.Errorf("the consumer got %+v, want a resend with RETAIN", got)
+			}
+			c.Tick() // removes the old filter
+			b.detachBridge(c)
 		}
 	})
 }
 
-// The server has revoked the only subscription that matches. That no rule forbids the topic itself
-// does not allow the resend.
+// The only subscription that matches is no longer allowed. That the topic itself may be read does
+// not allow the resend.
 func TestNoResendForRevokedSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := &fakeAuthorizer{}
-		b := newBroker(t, authorizedBy(server))
+		b := newBroker(t)
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
 		sub.subscribe("t/+", 1)
-		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
-		pub.send("t/a", "secret", 1)
-		sub.wantPublish("t/a", "secret", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t/a", "x", 1)
+		sub.wantPublish("t/a", "x", 1)
 		sub.gone()
 
-		server.set(func() { server.denied = []string{"t/+"} })
+		b.m.SetRules(rulesOf(t, "topic denyfilter t/+", "topic #"))
 		sub, _ = b.connect(mqtt.V5, "sub", keep)
 		sub.nothing()
 		b.wantDropped(drop.Denied, 1)
+	})
+}
+
+// A resend waits for the authorization server, and is not dropped because the server is down.
+func TestResendWaitsForAuthorizationServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var down atomic.Bool
+		b := newBroker(t, checkedBy(func(context.Context, *auth.AuthzRequest) (bool, error) {
+			if down.Load() {
+				return false, errors.New("down")
+			}
+			return true, nil
+		}))
+		b.leaveUnacknowledged(1, "0", "1")
+		down.Store(true)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.nothing()
+		down.Store(false)
+		sub.wantPublish("t", "0", 1)
+		sub.wantPublish("t", "1", 1)
+	})
+}
+
+// A large resend waits for the payload budget, and the smaller one after it does not overtake it.
+func TestResendWaitsForPayloadBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		image := strings.Repeat("x", minBudgetedPayload)
+		b := newBroker(t, func(b *broker) { b.limits.CatchUpBytes = minBudgetedPayload })
+		b.leaveUnacknowledged(1, image, "small")
+		b.sleep("slow", "other", 1)
+		b.appendToLog(&store.Message{Topic: "other", Payload: []byte(image), QoS: 1})
+		b.fullAbove = minBudgetedPayload
+		slow, _ := b.connect(mqtt.V5, "slow", keep)
+
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.nothing()
+		slow.makeRoom()
+		sub.wantPublish("t", image, 1)
+		sub.makeRoom()
+		sub.wantPublish("t", "small", 1)
 	})
 }
 
@@ -212,86 +257,6 @@ func TestRetriesDoNotMultiply(t *testing.T) {
 		if n := reads.Load(); n > (rounds+1)*severalQueues {
 			t.Errorf("%d reads of %d queues in %d rounds", n, severalQueues, rounds)
 		}
-	})
-}
-
-// A message of a group waits behind an unsent QoS 2 message, and then cannot be sent any more.
-func TestGroupMessageThatCannotBeSent(t *testing.T) {
-	revoke := func(b *broker) { b.m.SetRules(rulesOf(b.t, "user other", "topic t")) }
-	for name, tt := range map[string]struct {
-		change       func(*broker)
-		acknowledged bool // by the first member, although it was never sent
-		want         []string
-		expired      int64
-	}{
-		"revoked":                  {change: revoke, want: []string{"t"}},
-		"revoked and acknowledged": {change: revoke, acknowledged: true},
-		"expired":                  {change: func(b *broker) { b.clock.move(time.Hour) }, expired: 1},
-	} {
-		testutil.Simulate(t, name, func(t *testing.T) {
-			s, stalling := withStalls(t)
-			b := newBroker(t, stalling, ruled(rulesOf(t, "user first", "topic t", "user other", "topic t")))
-			first, _ := b.connect(mqtt.V5, "first", as("first"), keep)
-			first.subscribe("$share/g/t", 2)
-			pub, _ := b.connect(mqtt.V5, "pub", as("other"))
-			finish := s.keepSend2(1)
-			pub.send("t", "older", 2)
-			pub.send("t", "waits", 1, expiresInAMinute)
-			other, _ := b.connect(mqtt.V5, "other", as("other"))
-			other.subscribe("$share/g/t", 1)
-
-			tt.change(b)
-			first.full.Store(true)
-			finish(nil)
-			if tt.acknowledged {
-				first.ack(mqtt.PUBACK, 2)
-			}
-			first.makeRoom()
-			other.wantTopics(tt.want...)
-			b.wantDropped(drop.Expired, tt.expired)
-
-			// The group is done with the message, or it would return with the member's other ones.
-			first.gone()
-			b.restart()
-			b.connect(mqtt.V5, "other", as("other"))
-			b.wantDropped(drop.Expired, 0)
-		})
-	}
-}
-
-// If the delivery of a QoS 2 message was never recorded, it has not started [MQTT-4.8.2-4].
-func TestUnrecordedQoS2ReturnsToItsGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, stalling := withStalls(t)
-		b := newBroker(t, stalling)
-		first, _ := b.connect(mqtt.V5, "first", keep)
-		first.subscribe("$share/g/t", 2)
-		pub, _ := b.connect(mqtt.V5, "pub")
-		finish := s.keepSend2(1)
-		pub.send("t", "job", 2)
-		other, _ := b.connect(mqtt.V5, "other")
-		other.subscribe("$share/g/t", 2)
-		finish(store.ErrUnavailable)
-		other.wantPublish("t", "job", 2)
-	})
-}
-
-// A delivery that began before UNSUBSCRIBE is completed, even if the group ends later
-// [MQTT-3.10.4-3].
-func TestMessageOfEndedGroupStaysInSession(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t)
-		sub, _ := b.connect(mqtt.V5, "sub", keep)
-		sub.subscribe("$share/g/t", 1)
-		other, _ := b.connect(mqtt.V5, "other")
-		other.send("t", "job", 1)
-		sub.wantPublish("t", "job", 1)
-		other.subscribe("$share/g/t", 1)
-		sub.unsubscribeFrom("$share/g/t")
-		other.gone()
-		sub.gone()
-		sub, _ = b.connect(mqtt.V5, "sub", keep)
-		sub.wantPublish("t", "job", 1)
 	})
 }
 

@@ -92,3 +92,45 @@ func TestReadThatRevealsOtherQueues(t *testing.T) {
 		}
 	}
 }
+
+// A live cursor is as far as the router, and a cursor that has only a time is nowhere yet. Stopping
+// live delivery changes neither.
+func TestPositionsAndLag(t *testing.T) {
+	l := List{{Queue: 0, Live: true, Next: 3}, {Queue: 1, Live: true, Next: 30}, {Queue: 2, Next: 15}, {Queue: 3, Since: 100}}
+	routed := func(store.Queue) int64 { return 20 }
+	if behind, offsets := l.Lag(routed); !behind || offsets != 5 {
+		t.Errorf("behind: %t, by %d offsets; want 5", behind, offsets)
+	}
+
+	want := []store.Position{{Queue: 0, Offset: 20}, {Queue: 1, Offset: 30}, {Queue: 2, Offset: 15}}
+	live := l.Positions(routed)
+	l.Freeze(routed)
+	frozen := l.Positions(func(store.Queue) int64 { return 99 })
+	if !slices.Equal(live, want) || !slices.Equal(frozen, want) {
+		t.Errorf("the positions are %v, and %v once frozen; want %v", live, frozen, want)
+	}
+}
+
+// failingLog fails its lookups by time, or else the reads of single records.
+type failingLog struct {
+	store.Log
+	at, get error
+}
+
+// At implements store.Log.
+func (l failingLog) At(store.Queue, int64) (int64, error) { return 0, l.at }
+
+// Get implements store.Log.
+func (l failingLog) Get(store.Position) (store.Record, error) { return store.Record{}, l.get }
+
+// A queue without a known end may have messages, unless the store says that they are gone.
+func TestAnyUnavailable(t *testing.T) {
+	queues, ends := []store.Queue{1, 2}, []store.Position{{Queue: 1}, {Queue: 2}}
+	for log, want := range map[failingLog]bool{
+		{}: true, {get: store.ErrUnavailable}: true, {at: store.ErrUnavailable, get: store.ErrExpired}: true, {get: store.ErrExpired}: false,
+	} {
+		if AnyUnavailable(log, queues, ends) || AnyUnavailable(log, queues, ends[:1]) != want {
+			t.Errorf("with the errors %v and %v, a queue without an end must be unavailable: %t", log.at, log.get, want)
+		}
+	}
+}
