@@ -97,6 +97,8 @@ func TestRevokedCopiesDoNotBlock(t *testing.T) {
 			pub.send("a/b", "newer", 1)
 			b.m.SetRules(rulesOf(t, "topic a"))
 			finish(nil)
+			sub.wantAck(mqtt.PUBREL, 1, mqtt.Success) // ends the QoS 2 exchange
+			sub.ack(mqtt.PUBCOMP, 1)
 			pub.send("a", "allowed", 1)
 			sub.wantTopics("a")
 		})
