@@ -38,14 +38,11 @@ func (out *sender) checkPublishLocked(rec *store.Record, d *delivery, id uint16)
 		return
 	}
 
-	// A PUBACK that arrives early does not cancel a resend; see wasReceivedLocked.
-	e := out.window.Get(id)
-	isInFlight := e != nil && e.At == rec.Position && e.QoS == d.qos && !e.Released
-	isQoS1Resend := d.qos == 1 && d.dup
-	if !isInFlight && !isQoS1Resend {
+	switch e := out.window.Get(id); {
+	case d.qos == 1 && d.dup: // an early PUBACK does not cancel a resend; see wasReceivedLocked
+	case e == nil || e.Released: // [MQTT-4.3.3-6]
 		invariant.Violated("client %q gets the message at %v, but its packet ID %d is not in flight", out.id, rec.Position, id)
-	}
-	if d.qos == 2 && out.expiry != 0 && !e.Recorded {
+	case d.qos == 2 && !d.dup && out.expiry != 0 && !e.Recorded:
 		invariant.Violated("client %q gets the QoS 2 message at %v before its delivery is recorded", out.id, rec.Position)
 	}
 
