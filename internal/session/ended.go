@@ -89,7 +89,7 @@ func (out *sender) keepEndedLocked(records []*store.EndedFilter) []store.Change 
 	}
 	changes := out.retireEndedLocked()
 	limit, key := out.env.opts.Limits.Subscriptions, "maxSubscriptions"
-	if limit > fewSubscriptions && out.lacksMemoryFor(records) { // a shortage only ever lowers the limit
+	if limit > fewSubscriptions && out.lacksMemoryFor(records) { // a shortage never raises it
 		limit, key = fewSubscriptions, "memoryLimit"
 	}
 

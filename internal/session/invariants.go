@@ -143,7 +143,8 @@ func (out *sender) checkUnsentLocked() {
 		unsent += int(t.begun - t.sent)
 	}
 	if unsent != waiting || (unsent == 0) != (order.unsentBytes == 0) {
-		invariant.Violated("client %q counts %d unsent deliveries of %d bytes, but %d are waiting", out.id, unsent, order.unsentBytes, waiting)
+		invariant.Violated("client %q counts %d unsent deliveries of %d bytes, but %d are waiting",
+			out.id, unsent, order.unsentBytes, waiting)
 	}
 }
 

@@ -247,7 +247,8 @@ func TestRetriesDoNotMultiply(t *testing.T) {
 		useSeveralQueues(t)
 		var reads atomic.Int64
 		b := newBroker(t, noTicks, interceptReads(func(*store.Query) error {
-			time.Sleep(time.Duration(reads.Add(1)) * time.Millisecond) // keeps the failures apart
+			// Timers that expired at the same instant could share one round of reads.
+			testutil.WaitUntil(time.Now().Add(time.Duration(reads.Add(1)) * time.Millisecond))
 			return store.ErrUnavailable
 		}))
 		b.sleep("sub", "t", 1)

@@ -206,9 +206,8 @@ func (b *broker) importBacklog(id string, payloads ...string) {
 	name, how := carrier.Topic("run", 1), carrier.Delivery{QoS: 1}
 	from := b.end(name)
 	for _, payload := range payloads {
-		body, err := store.Await(func(done store.Completion) {
-			b.store.Append(carrier.Wrap(carrier.BodiesOf(name), how, &store.Message{Topic: "t/imported", Payload: []byte(payload)}), done, 0)
-		})
+		m := carrier.Wrap(carrier.BodiesOf(name), how, &store.Message{Topic: "t/imported", Payload: []byte(payload)})
+		body, err := store.Await(func(done store.Completion) { b.store.Append(m, done, 0) })
 		testutil.Must(b.t, err)
 		b.appendToLog(carrier.Refer(name, how, body))
 	}

@@ -127,7 +127,8 @@ func (l failingLog) Get(store.Position) (store.Record, error) { return store.Rec
 func TestAnyUnavailable(t *testing.T) {
 	queues, ends := []store.Queue{1, 2}, []store.Position{{Queue: 1}, {Queue: 2}}
 	for log, want := range map[failingLog]bool{
-		{}: true, {get: store.ErrUnavailable}: true, {at: store.ErrUnavailable, get: store.ErrExpired}: true, {get: store.ErrExpired}: false,
+		{}: true, {get: store.ErrUnavailable}: true, {get: store.ErrExpired}: false,
+		{at: store.ErrUnavailable, get: store.ErrExpired}: true,
 	} {
 		if AnyUnavailable(log, queues, ends) || AnyUnavailable(log, queues, ends[:1]) != want {
 			t.Errorf("with the errors %v and %v, a queue without an end must be unavailable: %t", log.at, log.get, want)
