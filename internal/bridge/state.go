@@ -265,10 +265,11 @@ func (s *state) adopt(local *store.Session, firstAddress string) {
 		rs.use(firstAddress, true, 0)
 	}
 
-	// The saved state may list an outgoing QoS 2 packet ID whose message the local session no longer
-	// has. The remote broker may still hold that ID, and would discard the next message with it as a
-	// duplicate. The ID is therefore marked as abandoned, so that a PUBREL precedes its reuse. An ID
-	// that is already abandoned keeps the mark even if a newer local message has it (hence max).
+	// The saved state may list an outgoing QoS 2 packet ID whose message the local session no
+	// longer has. The remote broker may still hold that ID, and would discard the next message with
+	// it as a duplicate. The ID is therefore marked as abandoned, so that a PUBREL precedes its
+	// reuse. An ID that is already abandoned keeps the mark even if a newer local message has it
+	// (hence max).
 	for _, remote := range rs.all {
 		for id := range remote.outgoing {
 			if open[id] == 0 {

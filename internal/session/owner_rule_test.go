@@ -76,13 +76,23 @@ func (b *broker) visit(id, user string, want mqtt.ReasonCode, change ...func(*mq
 	return ack.SessionPresent
 }
 
+// storeSession creates an offline session as an import does, for an owner who cannot log in.
+func (b *broker) storeSession(id, owner string) {
+	b.t.Helper()
+	_, err := b.store.Connect(&store.Change{Kind: store.Connect, Client: id, Principal: owner, Expiry: 3600})
+	testutil.Must(b.t, err)
+	detach := &store.Change{Kind: store.Detach, Client: id, Expiry: 3600, ExpiresAt: b.m.Now().Add(time.Hour).UnixMilli()}
+	_, err = store.Await(func(done store.Completion) { b.store.Change(detach, done, 0) })
+	testutil.Must(b.t, err)
+}
+
 func TestIDOfUnprotectedSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		b.isolateIDs("app", "pump")
 		for i, owner := range []string{"", "token", store.Importing, store.AnyUser} {
 			id := strconv.Itoa(i)
-			b.visit(id, owner, mqtt.Success, keep)
+			b.storeSession(id, owner)
 			if adopted := b.visit(id, "pump", mqtt.Success, keep); adopted != (owner == store.AnyUser) {
 				t.Errorf("the session of %q was adopted: %t", owner, adopted)
 			}
@@ -103,7 +113,7 @@ func TestIDThatBecomesAName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		list := b.isolateIDs("pump")
-		b.visit("valve", store.AnyUser, mqtt.Success, keep)
+		b.storeSession("valve", store.AnyUser)
 		squatter, _ := b.connect(mqtt.V5, "meter", as("pump"), keep)
 		b.enroll(list, "meter", "valve")
 

@@ -41,8 +41,9 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 	need := m.needs[t.Name]
 	scans := m.phase == Comparing
 
-	// A value that is changing cannot be compared yet. But a scan visits each topic only once, so if
-	// the remote broker may have lost the value, the topic is marked to be looked at again later.
+	// A value that is changing cannot be compared yet. But a scan visits each topic only once, so
+	// if the remote broker may have lost the value, the topic is marked to be looked at again
+	// later.
 	if here.isChanging() {
 		if scans && m.mayLack(t, r, here) {
 			m.Mark(t.Name, Unsure)

@@ -95,8 +95,8 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 	case t.TwoWay:
 		m.orderAccepted(t, &r, c, now)
 	case t.In:
-		// This local topic is sent to one remote topic and filled from another. Its record holds the
-		// value of the incoming one, which this change has not affected.
+		// This local topic is sent to one remote topic and filled from another. Its record holds
+		// the value of the incoming one, which this change has not affected.
 		return
 	case need == 0 && !m.isInDoubt() && r.basis == unknown:
 		// The accepted value is recorded so that a comparison does not send it again. None is
