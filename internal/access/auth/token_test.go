@@ -296,6 +296,9 @@ func TestParseRules(t *testing.T) {
 			{Actions: acl.Publish, Filter: "pump/#", Source: "w"},
 		},
 		`{"is_superuser":false,"acl":{}}`: {rest},
+		`{"acl":[{"permission":"allow","action":"publish","topic":"a","topics":""}]}`: {
+			{Allow: true, Actions: acl.Publish, Filter: "a", Source: "w"},
+		},
 		`{"acl":{"sub":["eq b/#"],"pub":["a/${username}"]}}`: {
 			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Source: "w"},
 			{Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Source: "w"},

@@ -46,14 +46,18 @@ const (
 // readMu must be held.
 func (qu *queue) beginSnapshotLocked(now time.Time, e *effects) {
 	s := &qu.snapshots
-	if qu.writer.isLeaving() || (now.Sub(s.progressed) < qu.opts.FenceAfter && (s.attempt.offset != none || s.beginning)) ||
-		!qu.mayBeginSnapshotLocked(now) {
+	hasBegun := s.attempt.offset != none || s.beginning
+	isBeingWritten := hasBegun && now.Sub(s.progressed) < qu.opts.FenceAfter
+	// A node that is leaving would not finish, and the others would wait for it before they begin.
+	if qu.writer.isLeaving() || isBeingWritten || !qu.mayBeginSnapshotLocked(now) {
 		return
 	}
+
 	qu.admission.refusal = qu.checkMigrationLocked(now)
 	if qu.admission.refusal != nil {
 		return
 	}
+
 	s.progressed, s.beginning = now, true
 	r := qu.writer.newRecord(qu.number, kindSnapshot, none)
 	r.body = []byte{partBegin}
