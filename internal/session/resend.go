@@ -257,6 +257,10 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 	defer r.out.mu.Unlock()
 
 	switch {
+	// The next connection may already have the session. Abandoning the message now would release
+	// whichever message has its packet ID there.
+	case r.out.hasEnded():
+		return publishHandled
 	// The client may have sent PUBREC while e was queued or being read. The PUBLISH must not follow
 	// the PUBREL [MQTT-4.3.3-6], and an error no longer matters.
 	case r.wasReceivedLocked(e):

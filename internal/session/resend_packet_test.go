@@ -205,3 +205,25 @@ func TestAbandonedResend(t *testing.T) {
 		}
 	}
 }
+
+// A connection ends while it reads a message that it could not have sent. By the time the read
+// returns, the message belongs to the next connection, and must not be abandoned.
+func TestEndedConnectionAbandonsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, stalling := withStalls(t)
+		b := newBroker(t, stalling)
+		large := string(make([]byte, 200))
+		b.leaveUnacknowledged(2, large, large)
+		resume := s.stall("Get")
+		sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.MaximumPacketSize = 100 })
+		sub.gone()
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		resume()
+		sub.gone() // the resends have not reached the client
+
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		sub.wantPublish("t", large, 2)
+		sub.wantPublish("t", large, 2)
+		b.wantDropped(drop.TooLarge, 0)
+	})
+}
