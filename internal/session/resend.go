@@ -24,7 +24,7 @@ type resender struct {
 
 type resendState struct {
 	queue    []inflight.Entry // sent before any other message, in order [MQTT-4.4.0-1]
-	deferred []inflight.Entry // resends that wait for an unavailable queue
+	deferred []inflight.Entry // resends that wait for an unavailable queue, or for their packet ID
 	retrying bool             // the timer of retryLaterLocked is running
 	err      error            // why it was last started; nil once the session has caught up
 }
@@ -265,11 +265,16 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 	// the PUBREL [MQTT-4.3.3-6], and an error no longer matters.
 	case r.wasReceivedLocked(e):
 		return publishHandled
-	case errors.Is(err, store.ErrExpired):
-		return publishDeleted
 	case errors.Is(err, store.ErrUnavailable):
 		r.deferLocked(e, err)
 		return publishHandled
+	// An early PUBACK has freed the packet ID. Until it is free again, the client's answer to the
+	// resend, or abandoning the resend, would end the other delivery [MQTT-2.2.1-4].
+	case r.isPacketIDReusedLocked(e):
+		r.deferLocked(e, nil)
+		return publishHandled
+	case errors.Is(err, store.ErrExpired):
+		return publishDeleted
 	case err != nil:
 		return publishUnreadable
 	}
@@ -328,15 +333,21 @@ func (r *resender) putBackLocked(e *inflight.Entry) {
 // wasReceivedLocked reports whether the client has sent PUBREC for e since e was queued. A PUBACK
 // does not cancel a resend, because after a crash its packet ID may belong to another message.
 func (r *resender) wasReceivedLocked(e *inflight.Entry) bool {
-	// While e was deferred, its packet ID may even have been given to another message.
 	current := r.out.window.Get(e.PacketID)
-	isCompleted := current == nil || current.At != e.At
+	isCompleted := current == nil || r.isPacketIDReusedLocked(e)
 	return e.QoS == 2 && (isCompleted || current.Released)
 }
 
-// deferLocked postpones the resend of a message whose queue is unavailable. Newer messages
-// from that queue wait for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other
-// queues are not affected.
+// isPacketIDReusedLocked reports whether another message has the packet ID of e. That can happen if
+// the client acknowledges e while it is deferred or being read.
+func (r *resender) isPacketIDReusedLocked(e *inflight.Entry) bool {
+	current := r.out.window.Get(e.PacketID)
+	return current != nil && current.At != e.At
+}
+
+// deferLocked postpones a resend, usually because its queue is unavailable. Newer messages from
+// that queue wait for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other queues
+// are not affected.
 func (r *resender) deferLocked(e *inflight.Entry, err error) {
 	s := r.state.edit()
 	s.deferred = append(s.deferred, *e)
