@@ -81,9 +81,10 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 		q.out.mu.Unlock()
 		return false, !ended
 	}
+
 	s := q.state.edit()
 	b := s.unrecorded[0]
-	s.unrecorded[0] = pendingDelivery{}
+	s.unrecorded[0] = pendingDelivery{} // or the array would keep the payload in memory
 	s.unrecorded = s.unrecorded[1:]
 	e := q.out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent, but later messages may be waiting for it
@@ -91,11 +92,13 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 		q.out.mu.Unlock()
 		return true, true
 	}
+
 	progress := q.out.progress.buildChangeBeforeLocked(e)
 	e.Recorded = true
 	s.recording++
 	ch := store.Change{Kind: store.Send2, Client: q.out.id, Inflight: []store.Inflight{e.Inflight}}
 	q.out.mu.Unlock()
+
 	if progress != nil {
 		q.out.env.opts.Store.Change(progress, nil, 0)
 	}
@@ -114,12 +117,14 @@ func (r *qos2Recorded) Appended(_ uint64, _ store.Position, err error) {
 	out := r.out
 	out.mu.Lock()
 	defer out.mu.Unlock()
+
 	out.qos2.noteRecordedLocked()
 	e := out.window.Get(r.b.id)
-	if e != nil && err != nil {
-		// the delivery has not started, so the next connection has to read the message again
+	if e != nil && err != nil { // e is nil if the client has acknowledged its packet ID too early
+		// The delivery has not started, so the next connection has to read the message again.
 		e.Recorded = false
 	}
+
 	if !out.continuesAfterLocked(err) {
 		return
 	}
@@ -222,15 +227,19 @@ func (q *qos2Sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 		q.out.mu.Unlock()
 		return q.pubcomp(id)
 	}
+
 	e.Released = true
 	// A session that was resumed with an expiry of 0 is never resumed again. Its old deliveries
-	// must not wait for the store, because the new ones would overtake them [MQTT-4.6.0-4].
-	if !e.Recorded || q.out.expiry == 0 {
+	// must not wait for the store, because the new ones would overtake them [MQTT-4.6.0-4]. The
+	// store would ignore the PUBREC for a delivery that it has no record of.
+	waitsForStore := e.Recorded && q.out.expiry != 0
+	if !waitsForStore {
 		q.out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		q.writeHeldLocked(id)
 		q.out.mu.Unlock()
 		return nil
 	}
+
 	ch := store.Change{Kind: store.Pubrec, Client: q.out.id, Inflight: []store.Inflight{e.Inflight}}
 	q.out.mu.Unlock()
 	q.out.env.opts.Store.Change(&ch, pubrecStored{q.out}, uint64(id))
@@ -259,6 +268,7 @@ func (q *qos2Sender) pubcomp(id uint16) error {
 		q.out.changeMu.Lock()
 	}
 	defer q.out.changeMu.Unlock()
+
 	q.out.mu.Lock()
 	e := q.out.window.Get(id)
 	if e == nil {
@@ -269,10 +279,12 @@ func (q *qos2Sender) pubcomp(id uint16) error {
 		q.out.mu.Unlock()
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBCOMP for a QoS 1 message"}
 	}
+
 	done := q.out.completeLocked(id)
-	q.writeHeldLocked(id)
+	q.writeHeldLocked(id) // an MQTT 3 client that has skipped PUBREC would never free its slot
 	q.out.continueDeliveryLocked()
 	q.out.mu.Unlock()
+
 	if done.Recorded {
 		q.out.env.opts.Store.Change(&store.Change{Kind: store.Done2, Client: q.out.id, Inflight: []store.Inflight{done.Inflight}}, nil, 0)
 	}

@@ -96,7 +96,9 @@ func (r *resender) noteCaughtUpLocked() {
 }
 
 func (r *resender) shrinkLocked() {
-	if s := r.state.get(); !r.hasPendingLocked() && !s.retrying && s.err == nil {
+	s := r.state.get()
+	awaitsRetry := s.retrying || s.err != nil // findCauseLocked reports these
+	if !r.hasPendingLocked() && !awaitsRetry {
 		r.state = rare[resendState]{}
 	}
 }

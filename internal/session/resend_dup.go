@@ -23,6 +23,8 @@ func (r *resender) sentUpToLocked(next []store.Position) []store.Position {
 			v = append(v, p) // this connection has no position in the queue
 		}
 	}
+
+	// One queue is enough. In a queue without a position, any message may be read again.
 	ahead := len(v) > placed
 	for i := range placed {
 		ahead = ahead || next[i].Below(v)
@@ -49,7 +51,8 @@ func (r *resender) findUnknownEnds() {
 	// a copy, because deliveries read dupBelow concurrently
 	ends, began := slices.Clone(r.dupBelow), r.out.acceptedAt
 	r.out.mu.Unlock()
-	away := false
+
+	failed := false
 	for i, end := range ends {
 		if end.Offset != store.UnknownEnd {
 			continue
@@ -57,13 +60,14 @@ func (r *resender) findUnknownEnds() {
 		if offset, err := r.out.env.endAfter(end.Queue, began); err == nil {
 			ends[i].Offset = offset
 		} else {
-			away = true
+			failed = true
 		}
 	}
+
 	r.out.mu.Lock()
 	defer r.out.mu.Unlock()
 	r.dupBelow = ends
-	if away {
+	if failed { // once the session has caught up, nothing else would repeat the lookup
 		r.retryLaterLocked(store.ErrUnavailable)
 	}
 }

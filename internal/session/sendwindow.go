@@ -13,7 +13,9 @@ type sendWindow struct {
 
 func (w *sendWindow) setLimit(messages int) { w.limit = messages }
 
-// adopt transfers the QoS 1 messages of a group to the session, and returns their positions.
+// adopt transfers the QoS 1 messages of a group to the session, and returns their positions. A
+// QoS 2 message keeps its group. If it were recorded as the session's own, the session's older
+// unread messages would count as started (store.Session.Sent2).
 func (w *sendWindow) adopt(group string) (adopted []store.Position) {
 	for e := range w.All() {
 		if e.Group == group && e.QoS == 1 {
@@ -30,13 +32,18 @@ func (w *sendWindow) adopt(group string) (adopted []store.Position) {
 func (w *sendWindow) takeShared(persistent bool) map[string][]inflight.Entry {
 	var back map[string][]inflight.Entry
 	for _, e := range w.InOrder() {
-		if e.Group != "" && (e.QoS == 1 || (persistent && !e.Recorded)) {
-			if back == nil {
-				back = map[string][]inflight.Entry{}
-			}
-			w.Remove(e.PacketID)
-			back[e.Group] = append(back[e.Group], e)
+		// Only a persistent session records a QoS 2 delivery before it sends the message.
+		isUnsent := persistent && !e.Recorded
+		mayMove := e.QoS == 1 || isUnsent // [MQTT-4.8.2-4] [MQTT-4.8.2-5]
+		if e.Group == "" || !mayMove {
+			continue
 		}
+
+		if back == nil {
+			back = map[string][]inflight.Entry{}
+		}
+		w.Remove(e.PacketID)
+		back[e.Group] = append(back[e.Group], e)
 	}
 	return back
 }
