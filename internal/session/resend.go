@@ -166,7 +166,7 @@ func (r *resender) takeNext(tookAny bool) (e inflight.Entry, step resendStep) {
 	r.out.mu.Lock()
 	defer r.out.mu.Unlock()
 
-	ended := r.out.hasEnded()
+	ended := r.out.hasEnded() // finishRead would discard every further message
 	if ended || r.countQueuedLocked() == 0 {
 		// Shared subscriptions were waiting for the resend to finish.
 		if tookAny {
