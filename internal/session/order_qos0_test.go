@@ -252,7 +252,7 @@ func TestHeldQoS0OutlastsTheBacklog(t *testing.T) {
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, meta, batchingStore, func(b *broker) { b.fullAbove = len(fills) })
-			sub, _ := b.connect(mqtt.V5, "sub")
+			sub, _ := b.connect(mqtt.V5, "sub", keep)
 			sub.subscribe("t", 1)
 			pub, _ := b.connect(mqtt.V5, "pub")
 			sub.full.Store(true)
