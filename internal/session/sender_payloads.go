@@ -3,6 +3,8 @@ package session
 import (
 	"bytes"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -11,21 +13,35 @@ import (
 // be room. With force, it charges the payload even if that exceeds the budget.
 // releasePayloadsLocked must be called afterwards.
 func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
-	if len(rec.Payload) < minBudgetedPayload || rec.Offset < 0 || out.hasEnded() || !out.policy.budgetsPayloads {
+	isExempt := len(rec.Payload) < minBudgetedPayload || !out.policy.budgetsPayloads
+	if isExempt || out.hasEnded() {
 		return true
 	}
-	shared, ok := out.env.payloads.hold(out.link, rec, force)
+
+	at := budgetPositionOf(rec)
+	shared, ok := out.env.payloads.hold(out.link, &store.Record{Position: at, Payload: rec.Payload}, force)
 	if !ok {
 		return false
 	}
 	held := out.payloads.edit()
-	*held = append(*held, rec.Position)
+	*held = append(*held, at)
+
 	// A retained message can outlive a log that was replaced, so a different message may have the
 	// same position.
 	if bytes.Equal(shared, rec.Payload) {
 		rec.Payload = shared
 	}
 	return true
+}
+
+// budgetPositionOf returns the position that identifies the payload of rec in the budget. A
+// retained QoS 0 message of the embedded store has no offset, so it gets a negative one from its
+// content. Otherwise all such messages would count as one.
+func budgetPositionOf(rec *store.Record) store.Position {
+	if rec.Offset >= 0 {
+		return rec.Position
+	}
+	return store.Position{Queue: rec.Queue, Offset: -1 - int64(xxhash.Sum64(rec.Payload)>>1)}
 }
 
 // releasePayloadsLocked returns the client's payloads to the budget if its connection has written

@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -126,5 +127,35 @@ func TestSlowClientsShareOnePayload(t *testing.T) {
 		if first, second := testutil.Receive(t, queued), testutil.Receive(t, queued); &first[0] != &second[0] {
 			t.Error("each connection has its own copy")
 		}
+	})
+}
+
+// Clients that do not read cannot each keep a large retained message in memory, even if the store
+// has no offset for it. Those that get the same message share its part of the budget.
+func TestLargeRetainedQoS0Waits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta, budgetForOneImage)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		imageOf := func(name string) string { return strings.Repeat(name, minBudgetedPayload) }
+		for _, name := range []string{"a", "b", "c", "d"} {
+			pub.send(name, imageOf(name), 0, retain)
+		}
+
+		// A page that has been read is always sent, so the budget can be exceeded for a while.
+		var subs []*client
+		for i, name := range []string{"a", "a", "a", "b", "c"} {
+			sub, _ := b.connect(mqtt.V5, fmt.Sprint("slow", i))
+			sub.subscribe(name, 0)
+			sub.wantRetained(name, imageOf(name), 0)
+			subs = append(subs, sub)
+		}
+		last, _ := b.connect(mqtt.V5, "last")
+		last.subscribe("d", 0)
+		last.nothing()
+
+		for _, sub := range subs {
+			sub.makeRoom()
+		}
+		last.wantRetained("d", imageOf("d"), 0)
 	})
 }
