@@ -64,6 +64,7 @@ func (c *Client) BeginBatch() { c.in.beginBatch() }
 
 // EndBatch finishes the packets since BeginBatch. It may block, like Packet.
 func (c *Client) EndBatch() {
+	// If the connection has ended, InvalidPacket would report a refused CONNECT.
 	if err := c.flushBatch(); err != nil && c.isLive() {
 		c.InvalidPacket(err)
 	}
@@ -110,6 +111,8 @@ func (in *receiver) flush() error {
 	if b.packets == 0 && len(b.messages) == 0 {
 		return nil
 	}
+
+	// Refused messages are counted too, or the next client that uses b would inherit their count.
 	defer b.clearMessages()
 	in.env.stats.In.publish(b.qos, b.packets, b.bytes)
 	in.count.Add(int64(b.packets))
@@ -117,6 +120,7 @@ func (in *receiver) flush() error {
 		in.storeAll(b.messages, appended0{in}, 0)
 		return nil
 	}
+
 	var done store.BatchCompletion = appended1{in}
 	if b.qos == 2 {
 		done = appended2{in}
@@ -174,11 +178,13 @@ func (in *receiver) storeAll(messages []store.Message, done store.BatchCompletio
 	for len(messages) > 0 {
 		n, takes, overtakes := 1, true, false
 		if qos := messages[0].QoS; qos > 0 {
+			// The previous message may have been refused since admit.
 			in.mu.Lock()
 			overtakes = in.mayOvertakeLocked(qos, token)
 			takes = in.takesPublishesLocked()
 			in.mu.Unlock()
 		}
+
 		switch {
 		case !takes:
 			return
@@ -191,7 +197,8 @@ func (in *receiver) storeAll(messages []store.Message, done store.BatchCompletio
 	}
 }
 
-// storeSome appends at least one message, and returns how many.
+// storeSome appends at least one message, and returns how many. Only storeMessage traces a message
+// and passes a delayed one to the scheduler.
 func (in *receiver) storeSome(messages []store.Message, done store.BatchCompletion, token uint64) (n int) {
 	if log, ok := in.env.opts.Store.(store.BatchLog); ok && !in.env.opts.Tracer.Enabled() {
 		for n < len(messages) && !in.env.isDelayed(messages[n].Topic) {

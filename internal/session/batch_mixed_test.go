@@ -283,7 +283,8 @@ func TestRunOfDeliveries(t *testing.T) {
 			pub, _ := b.connect(mqtt.V5, "pub")
 			var packets []packet
 			for id := range count {
-				packets = append(packets, &mqtt.Publish{Topic: []byte("t"), QoS: 1, PacketID: id + 1, Payload: fmt.Appendf(nil, "%200d", id)})
+				payload := fmt.Appendf(nil, "%200d", id)
+				packets = append(packets, &mqtt.Publish{Topic: []byte("t"), QoS: 1, PacketID: id + 1, Payload: payload})
 			}
 			pub.batch(packets...)
 			if n := len(sub.got); n < minOutputRun || n > 50 {

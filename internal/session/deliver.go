@@ -52,6 +52,8 @@ func (out *sender) postponeLocked(rec *store.Record, d *delivery, id uint16) pen
 	} else {
 		b.rec = rec.Keep()
 	}
+
+	// The next merge overwrites the buffers of d.
 	b.ids, b.copies, b.rec.Order.Time = slices.Clone(d.ids), nil, out.env.storeTimeOf(rec)
 	return b
 }
@@ -190,6 +192,8 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 		return
 	}
 
+	// Held QoS 0 messages can outlast the backlog if the connection was full. They go first, and
+	// may use up the room. affordsLocked comes last, because it may charge the payload budget.
 	read := out.authz.checkReadLocked(rec.Topic)
 	if !out.order.sendHeldBeforeLocked(rec.Position) || !out.hasRoomLocked() || read == readPending || !out.affordsLocked(rec) {
 		out.cursors.fallBehind(p, rec.Offset)
@@ -236,6 +240,8 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 		out.qos2.startLocked(rec, d, id)
 		return
 	}
+
+	// A retained message is new to its subscription, even if its position is old.
 	d.dup = !d.retained && out.resend.mayHaveSentLocked(rec.Position) // [MQTT-3.3.1-1]
 	out.writeOrHoldLocked(rec, d, id)
 }
@@ -335,9 +341,13 @@ func (out *sender) mayContinueLocked(b *pendingDelivery) bool {
 // delivery was created, or whether a QoS 1 message has expired since. If so, it queues the delivery
 // for the resender, which abandons it.
 func (out *sender) isRevokedLocked(b *pendingDelivery, e *inflight.Entry) bool {
-	if (b.qos == 2 || !out.isExpired(&b.rec)) && (b.perms == out.authz.perms.Load() || out.mayReceiveLocked(&b.rec, b.group)) {
+	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7]. Comparing the
+	// permissions only saves matching the topic again.
+	hasExpired := b.qos != 2 && out.isExpired(&b.rec)
+	if !hasExpired && (b.perms == out.authz.perms.Load() || out.mayReceiveLocked(&b.rec, b.group)) {
 		return false
 	}
+
 	out.resend.enqueueLocked(*e)
 	out.schedule()
 	return true

@@ -215,7 +215,7 @@ func TestRetainedMessageHasNoDupAfterCrash(t *testing.T) {
 	})
 }
 
-// lateRetainedPage is a store whose FindRetained returns what it has found only once gate is closed.
+// lateRetainedPage is a store whose FindRetained returns its result only once gate is closed.
 type lateRetainedPage struct {
 	store.Store
 	t    *testing.T

@@ -281,6 +281,8 @@ func (o *ordering) sendHeldBeforeLocked(at store.Position) bool {
 // the connection is full, the rest are sent after Drained is called.
 func (o *ordering) sendCaughtUpLocked() {
 	for q := range o.state.get().backlog {
+		// A live cursor does not follow the messages of other topics, so it may never reach the
+		// offset that a message waits for. An UNSUBSCRIBE may have removed the cursor.
 		at := store.Position{Queue: q, Offset: store.UnknownEnd}
 		if p := o.out.cursors.Find(q); p != nil && !p.Live {
 			at.Offset = p.Next
@@ -297,9 +299,12 @@ func (o *ordering) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 		o.out.drop(rec, drop.DeniedByServer)
 		return false
 	}
+
+	// An allowed message also waits, because an older one on its topic may be in the queue.
 	if state == readAllowed && len(o.state.get().unchecked) == 0 {
 		return true
 	}
+
 	if h, ok := o.holdLocked(rec, d, 0, 0); ok {
 		s := o.state.edit()
 		if s.uncheckedTopics == nil {
@@ -321,11 +326,13 @@ func (o *ordering) sendCheckedLocked() {
 		h := &s.unchecked[0]
 		state := o.out.authz.checkReadLocked(h.rec.Topic)
 		if state == readPending {
+			// Asking about the following topics now saves a round trip for each of them.
 			for i := range min(len(s.unchecked), maxReadBatch) {
 				o.out.authz.checkReadLocked(s.unchecked[i].rec.Topic)
 			}
 			break
 		}
+
 		switch {
 		case !o.releaseQoS0Locked(h):
 		case state == readDenied:
@@ -333,6 +340,7 @@ func (o *ordering) sendCheckedLocked() {
 		default:
 			o.writeLocked(&h.rec, &h.delivery, 0)
 		}
+
 		s.uncheckedTopics[h.rec.Topic]--
 		if s.uncheckedTopics[h.rec.Topic] == 0 {
 			delete(s.uncheckedTopics, h.rec.Topic)

@@ -45,9 +45,11 @@ func (c *Client) handle(h mqtt.Header, body []byte) error {
 	if err := h.Check(c.version); err != nil {
 		return err
 	}
+	// The earlier packets may end the connection. A DISCONNECT must then not discard the will.
 	if err := c.flushBefore(h.Type); err != nil || !c.isLive() {
 		return err
 	}
+
 	switch h.Type {
 	case mqtt.PUBLISH:
 		return c.in.publish(h, body)
@@ -147,7 +149,8 @@ func (c *Client) Quiet() {
 	if c.out.cursors.Live() { // catch-up reads again if the index changes
 		c.subs.index = nil
 	}
-	if c.isLive() && c.expiry == 0 { // the housekeeping visits only persistent sessions
+	// The housekeeping does this for a persistent session, whose records have to be deleted too.
+	if c.isLive() && c.expiry == 0 {
 		c.out.retireEndedLocked()
 	}
 	c.scratch = nil

@@ -52,10 +52,13 @@ func (out *sender) releasePayloadsLocked() {
 		return
 	}
 
+	// A message that has not reached the connection yet keeps its payload in memory too.
 	ended := out.hasEnded()
-	if !ended && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full()) {
+	isInUse := !ended && (out.qos2.awaitsStoreLocked() || out.order.holdsCopiesLocked() || out.conn.Full())
+	if isInUse {
 		return
 	}
+
 	if ended && out.conn.Full() { // the client has gone without reading them
 		out.env.payloads.reverse()
 	}

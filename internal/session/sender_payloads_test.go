@@ -98,7 +98,7 @@ func (s uncachedReads) Read(from store.Position, q *store.Query, limit int) ([]s
 	return copies, next, missed, err
 }
 
-// unreadConn is a connection that keeps the payloads in its queue, because its client does not read.
+// unreadConn is a connection whose client does not read, so the payloads stay in its queue.
 type unreadConn struct {
 	*client
 	queued chan<- []byte
