@@ -85,6 +85,12 @@ func (cs *logCursors) addFor(s *subscription, all []*subscription) {
 		}
 	}
 	cs.AddLive(start)
+
+	// A migrating client has a backlog only in the queues in which it has missed messages. Live
+	// messages from the other queues of the topic would overtake them.
+	for _, at := range s.rewindTo {
+		cs.fallBackWith(at.Queue)
+	}
 }
 
 // addForLive adds a cursor for the first live delivery from q. p2p is delivery.p2p.

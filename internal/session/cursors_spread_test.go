@@ -80,6 +80,7 @@ func TestBacklogInOneOfSpreadQueues(t *testing.T) {
 			s.spread.hidden.Store(true)
 			return s.fallBehind()
 		},
+		"migration": (*spreadScene).migrate,
 	} {
 		for _, routerLags := range []bool{false, true} {
 			testutil.Simulate(t, fmt.Sprint(name, "/routerLags=", routerLags), func(t *testing.T) {
@@ -102,6 +103,16 @@ func TestBacklogInOneOfSpreadQueues(t *testing.T) {
 			})
 		}
 	}
+}
+
+// migrate leaves the first message unread because the client has missed it on a Java proxy.
+func (s *spreadScene) migrate() *client {
+	s.proxy.setOffset(s.b, "sub", "fair/#", topicIn(0))
+	s.pub.send(topicIn(0), "first", 1)
+	sub, _ := s.b.connect(mqtt.V5, "sub", keep)
+	s.resume = s.stalls.stall("Read")
+	sub.subscribe("fair/#", 1)
+	return sub
 }
 
 // A resend that has to wait for its queue also delays the queues that share its topics, whether the
