@@ -55,18 +55,34 @@ func (cs *logCursors) hadPassed(at store.Position) bool {
 // add adds a cursor for a newly discovered queue. A new session starts it with live delivery. A
 // resumed one catches up from the oldest subscription that covers it.
 func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
-	var since int64
-	for i := 0; i < len(subs) && cs.isResumed(); i++ {
-		s := subs[i]
+	if !cs.isResumed() {
+		return cs.At(q)
+	}
+	since := cs.findOldestSince(q, subs)
+	cs.List = append(cs.List, cursor.Cursor{Queue: q, Since: since})
+
+	// The queues that share topics with q have to be read together with it. That includes those
+	// that are new as well, or a page from q would get ahead of their first messages.
+	for _, other := range cs.env.opts.Store.Spread(q) {
+		if cs.Find(other) == nil {
+			cs.List = append(cs.List, cursor.Cursor{Queue: other, Since: since})
+		}
+	}
+	cs.fallBackWith(q)
+	return cs.Find(q)
+}
+
+// findOldestSince returns when the oldest subscription that covers q was made. If the store does
+// not list q yet, it returns offlineSince. That is always early enough, and a later time only saves
+// reading.
+func (cs *logCursors) findOldestSince(q store.Queue, subs []*subscription) (since int64) {
+	for _, s := range subs {
 		isOldestSoFar := since == 0 || s.Since < since
 		if s.share == "" && isOldestSoFar && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
 			since = s.Since
 		}
 	}
-
-	// offlineSince is always early enough. A later time only saves reading.
-	cs.List = append(cs.List, cursor.Cursor{Queue: q, Live: !cs.isResumed(), Since: cmp.Or(since, cs.offlineSince)})
-	return &cs.List[len(cs.List)-1]
+	return cmp.Or(since, cs.offlineSince)
 }
 
 // addFor adds the cursors of the new subscription s. It leaves out the queues that another one

@@ -80,7 +80,9 @@ func TestBacklogInOneOfSpreadQueues(t *testing.T) {
 			s.spread.hidden.Store(true)
 			return s.fallBehind()
 		},
-		"migration": (*spreadScene).migrate,
+		"migration":      (*spreadScene).migrate,
+		"one new queue":  func(s *spreadScene) *client { return s.discover(s.late[0]) },
+		"two new queues": func(s *spreadScene) *client { return s.discover(s.late[:]...) },
 	} {
 		for _, routerLags := range []bool{false, true} {
 			testutil.Simulate(t, fmt.Sprint(name, "/routerLags=", routerLags), func(t *testing.T) {
@@ -112,6 +114,21 @@ func (s *spreadScene) migrate() *client {
 	sub, _ := s.b.connect(mqtt.V5, "sub", keep)
 	s.resume = s.stalls.stall("Read")
 	sub.subscribe("fair/#", 1)
+	return sub
+}
+
+// discover leaves the first message unread because its queue appears after the session was resumed.
+func (s *spreadScene) discover(late ...*lateQueue) *client {
+	for _, l := range late {
+		l.there.Store(false)
+	}
+	s.b.sleep("sub", "fair/#", 1)
+	sub, _ := s.b.connect(mqtt.V5, "sub", keep)
+	for _, l := range late {
+		l.there.Store(true)
+	}
+	s.resume = s.stalls.stall("Read")
+	s.pub.send(topicIn(0), "first", 1)
 	return sub
 }
 
