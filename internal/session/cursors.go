@@ -26,8 +26,7 @@ func (cs *logCursors) resume(subs *subscriptionSet, stored []store.Position) {
 		if s.share != "" {
 			continue
 		}
-		start, since := subs.ended.BacklogStart(s.Start, s.Since)
-		cs.Resume(start, since, cs.env.opts.Store.Queues(s.Filter))
+		resumeBacklogOf(s, subs.ended, cs.env.opts.Store, &cs.List)
 		if cs.offlineSince == 0 || s.Since < cs.offlineSince {
 			cs.offlineSince = s.Since
 		}
@@ -35,6 +34,21 @@ func (cs *logCursors) resume(subs *subscriptionSet, stored []store.Position) {
 	for _, at := range stored {
 		p := cs.At(at.Queue)
 		p.Live, p.Next, p.Since, p.Resumed = false, at.Offset, 0, at.Offset
+	}
+}
+
+// resumeBacklogOf adds the cursors from which a stored subscription is read, including the messages
+// that it inherits from ended filters.
+func resumeBacklogOf(s *subscription, ended *store.EndedFilters, log store.Log, cursors *cursor.List) {
+	start, since := ended.BacklogStart(s.Start, s.Since)
+	cursors.Resume(start, since, log.Queues(s.Filter))
+
+	// start leaves out a queue that is younger than an ended filter. If the node does not know that
+	// queue either, because its broker is down, the inherited backlog would count as finished.
+	for _, at := range s.Start {
+		if !cursor.Has(start, at.Queue) {
+			cursors.Resume(nil, since, []store.Queue{at.Queue})
+		}
 	}
 }
 

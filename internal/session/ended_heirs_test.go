@@ -3,6 +3,7 @@ package session
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -42,6 +43,31 @@ func TestHistoryIsInheritedByManyHeirs(t *testing.T) {
 		sub.subscribeFrom("beginning", "a/+", 1)
 		sub.edit(pub, "-a/+")
 		sub.drain("a/x")
+	})
+}
+
+// The backlog of an ended filter can be in a queue that is younger than that filter. The heir gets
+// it even on a node that does not know the queue when the session is resumed.
+func TestInheritedBacklogInUnknownQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		useSeveralQueues(t)
+		l, late := withLateQueue("a")
+		b := newBroker(t, late)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		b.sleep("sub", "a", 1)
+		l.there.Store(true)
+		pub.send("a", "inherited", 1)
+		b.clock.move(10 * time.Minute)
+		sub := b.resumeFull("sub")
+		sub.edit(pub, "++ -a")
+		sub.gone()
+
+		l.there.Store(false)
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		<-time.After(quiet) // the ticks delete the records of finished backlogs
+		l.there.Store(true)
+		pub.send("a", "live", 1)
+		sub.drain("inherited", "live")
 	})
 }
 

@@ -41,8 +41,7 @@ func newMissed(log store.Log, s *Stored) (*Missed, error) {
 			p.Close()
 			return nil, err
 		}
-		start, since := p.subs.ended.BacklogStart(sub.Start, sub.Since)
-		p.cursors.Resume(start, since, p.store.Queues(sub.Filter))
+		resumeBacklogOf(sub, p.subs.ended, p.store, &p.cursors)
 	}
 	for _, at := range s.Cursor {
 		c := p.cursors.At(at.Queue)
