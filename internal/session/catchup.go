@@ -147,6 +147,8 @@ func (b *backlog) planPageLocked() (plan pagePlan, again bool) {
 	if b.hasEnded() || next == nil {
 		return pagePlan{}, false
 	}
+
+	// This only saves reads. deliverRecordsLocked checks for room, and for the end, by itself.
 	if !b.out.hasRoomLocked() || !b.pause.Ready(b.out.countFreeLocked(), b.out.currentWindow(), b.afterPause) {
 		b.out.awaitRoomLocked()
 		return pagePlan{}, false
@@ -167,7 +169,7 @@ func (b *backlog) planPageLocked() (plan pagePlan, again bool) {
 	// after the read, they would then stay pending forever.
 	b.out.cursors.SetPending(plan.from, true)
 	b.lastRead = next.Queue
-	b.out.stopAwaitingRoomLocked()
+	b.out.stopAwaitingRoomLocked() // saves a run of the task at the next acknowledgment
 	plan.bytes = cursor.PageSize(b.out.countFreeLocked())
 	plan.query, plan.index = b.queryLocked()
 	return plan, false
@@ -258,7 +260,7 @@ func (b *backlog) deliverRecordsLocked(recs []store.Record) bool {
 
 		read := b.out.authz.checkFirstReadLocked(recs[i:])
 		if !b.prepareDeliveryLocked(rec, read) {
-			p.MoveTo(rec.Offset)
+			p.MoveTo(rec.Offset) // saves skipping the messages on other topics again
 			b.out.awaitRoomLocked()
 			return false
 		}

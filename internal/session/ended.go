@@ -33,6 +33,7 @@ func (c *Client) handOverBacklogs(ending []*subscription) error {
 // for each one that may have a pending message before the start of an heir. They are also heirs of
 // each other, because a crash can keep any of them alive.
 func (out *sender) handOverLocked(ending []*subscription) (records []*store.EndedFilter) {
+	// Once the connection has ended, the subscriptions stay; see removeSubscriptionLocked.
 	if out.hasEnded() || !slices.ContainsFunc(ending, (*subscription).hasBacklog) {
 		return nil
 	}
@@ -154,8 +155,12 @@ func startIn(start []store.Position, q store.Queue) int64 {
 // finishedBelowLocked returns the offset below which the session needs no message of q any more.
 func (out *sender) finishedBelowLocked(q store.Queue) int64 {
 	offset := out.cursors.nextIn(q)
+
+	// After a crash, a message that was in flight is read again, so a filter has to select it.
+	// Counting the other messages too would only keep the ended filters for longer.
 	for e := range out.window.All() {
-		if e.At.Queue == q && e.Group == "" && !e.Retained {
+		isFromCursor := e.Group == "" && !e.Retained
+		if isFromCursor && e.At.Queue == q {
 			offset = min(offset, e.At.Offset)
 		}
 	}

@@ -32,7 +32,8 @@ type progressRecorder struct {
 
 // trackLocked prepares the entry of a new delivery, so that the messages of its topic are recorded
 // in order. A resumed session resends what is recorded before it reads the rest from the log again,
-// so a recorded message would overtake an older one that is not.
+// so a recorded message would overtake an older one that is not. The messages of groups and replays
+// are not read again from the session's cursors, so tracking them would only cause more records.
 func (pr *progressRecorder) trackLocked(e *inflight.Entry, topic string) {
 	if pr.out.expiry != 0 && e.Group == "" && !e.Retained {
 		e.Topic = uint32(xxhash.Sum64String(topic)) | 1 //nolint:gosec // any 32 bits will do
@@ -74,7 +75,8 @@ func (pr *progressRecorder) noteReadLocked() { pr.stale = true }
 func (pr *progressRecorder) leaveCheckpointsLocked() { pr.follows = false }
 
 // isSettledLocked reports whether save has no effect with any checkpoint and at any time, provided
-// that the session is live and has no backlog.
+// that the session is live and has no backlog. save itself leaves such a session settled, but the
+// last acknowledgment can arrive between save and the decision to make the client idle.
 func (pr *progressRecorder) isSettledLocked() bool {
 	return !pr.stale && pr.delayingSince == 0 && (pr.follows || len(pr.out.cursors.List) == 0) && pr.out.subs.ended == nil
 }
