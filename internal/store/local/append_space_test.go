@@ -72,7 +72,8 @@ func TestLargeWriteRightAfterTheDiskWasFilled(t *testing.T) {
 	for name, write := range map[string]func(*device) error{
 		"batch": func(d *device) error { return d.lastAnswer(batchOf("pump", 2*size/store.MaxLentPayload)) },
 		"change": func(d *device) error {
-			return change(d.Store, &store.Change{Kind: store.Connect, Client: "c", Will: &store.Will{Topic: "t", Payload: make([]byte, size)}})
+			will := &store.Will{Topic: "t", Payload: make([]byte, size)}
+			return change(d.Store, &store.Change{Kind: store.Connect, Client: "c", Will: will})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

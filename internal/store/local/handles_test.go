@@ -126,13 +126,14 @@ func (h *handle) Close() error {
 func TestEveryErrorOfTheLogIsReportedAndLeaksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newShortLog(t)
+		// The message is large enough to start a segment.
 		run := func(disk vfs.FS) error {
 			s, err := local.Open(l.options(disk))
 			if err != nil {
 				return err
 			}
 			_, getErr := s.Get(store.Position{Offset: 10})
-			return errors.Join(getErr, appendOne(s, 5000), s.Close()) // the message starts a segment
+			return errors.Join(getErr, appendOne(s, 5000), s.Close())
 		}
 
 		for n, reached := 1, true; reached; n++ {
