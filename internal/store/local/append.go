@@ -53,6 +53,8 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))
 	}
 
+	// A batch that exceeds the free space is split. Otherwise the reclaimer would try to make room
+	// for all of it at once, and refuse publishes although the first messages fit.
 	switch {
 	case n < 2:
 	case messages[0].QoS == 0:
@@ -191,17 +193,21 @@ func (s *Store) change(c *store.Change, class space.Class, done store.Completion
 		completeUnwritten(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err))
 		return
 	}
+
 	bufp := s.changeBufs.Get().(*[]byte)
 	body := view.AppendChange((*bufp)[:0], c)
+	// The next checkpoint replaces a deferred one, whose completion would never be called.
+	mayDefer := c.Kind == store.Checkpoint && done == nil
 	if int64(len(body)) > s.opts.MaxRecord {
 		completeUnwritten(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
 			len(body), s.opts.MaxRecord, store.ErrTooLarge))
-	} else if c.Kind != store.Checkpoint || done != nil || !s.deferCheckpoint(body) {
+	} else if !mayDefer || !s.deferCheckpoint(body) {
 		if err := s.putChargedBody(kindChange, body, class, s.chargeForChange(c), done, token); err != nil {
 			completeUnwritten(done, token, err)
 		}
 	}
-	if cap(body) <= slabSize {
+
+	if cap(body) <= slabSize { // the pool must not keep the memory of a rare large change
 		*bufp = body
 		s.changeBufs.Put(bufp)
 	}

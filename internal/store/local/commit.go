@@ -195,8 +195,9 @@ func (s *Store) commitBatch(b *batch) error {
 		}
 	}
 
+	// Zeros must not take the last bytes of a disk, which acknowledgments need. The room that the
+	// users' shares leave on a small disk can also be less than the zeros.
 	fillLimit := s.ledger.Sizes().Segment
-	// The room that the users' shares leave on a small disk can be less than the zeros.
 	u := s.ledger.Usage()
 	sharesAreTight := s.opts.IsolateUsers && u.IsNearReserve(maxZeros)
 	if !u.MayPreallocate(maxZeros) || sharesAreTight {
@@ -222,10 +223,14 @@ func (s *Store) commitBatch(b *batch) error {
 
 func (s *Store) needsRoll(b *batch) bool {
 	size := s.writer.segment.size.Load()
+	// An empty segment takes a batch of any size, because its successor would have the same name.
+	hasRecords := size > segmentHeader
+	overflows := size+int64(b.size) > s.ledger.Sizes().Segment
+
 	// The new segment makes older releases refuse the log before they misread a record. The old
 	// segment is never empty, because it has the start record of this run.
 	upgrades := b.hasPublisher && s.writer.segment.version < segmentVersion
-	return size > segmentHeader && (size+int64(b.size) > s.ledger.Sizes().Segment || s.isOld() || upgrades)
+	return hasRecords && (overflows || s.isOld() || upgrades)
 }
 
 // finish is the finisher goroutine.
@@ -263,7 +268,8 @@ func (s *Store) makeVisible(b *batch) error {
 	defer s.latency.end(s.latency.begin(updatingView))
 
 	// b may have been written before the view failed on an earlier batch. Readers and subscribers
-	// would then get b, and skip the messages of that batch.
+	// would then get b, and skip the messages of that batch. If a later batch has failed instead, b
+	// is still acknowledged, so that its publishers do not send it again.
 	if err := s.failure.get(); err != nil && s.next.Load() < b.first {
 		return err
 	}
@@ -277,8 +283,9 @@ func (s *Store) makeVisible(b *batch) error {
 	s.topics.noteBatch(b)
 	s.onVisible.wakeWaiters()
 
-	// A flush per segment limits the replay after a crash. A flush that has outgrown the ballast
-	// would fail the store if another program filled the disk.
+	// A flush per segment limits the replay after a crash, and lets recovery notice that the last
+	// segment is missing. A flush that has outgrown the ballast would fail the store if another
+	// program filled the disk.
 	startsSegment := b.segment != s.visibleSegment
 	if startsSegment || s.view.unflushedBytes() > s.ledger.Sizes().MaxUnflushed() {
 		s.visibleSegment = b.segment
@@ -291,7 +298,7 @@ func (s *Store) makeVisible(b *batch) error {
 // delivery.
 func (s *Store) complete(b *batch) {
 	b.notify()
-	if b.err == nil && len(b.items) > 0 {
+	if b.err == nil && len(b.items) > 0 { // the empty batch of rollNow has no start time
 		s.stats.appends.since(b.since)
 		s.stats.batches.observe(int64(len(b.items)))
 	}

@@ -54,14 +54,16 @@ func (s *Store) fail(what string, cause error) error {
 	if errors.Is(cause, kv.ErrFileGone) {
 		advice = "put the directory back or restore a backup with rocketmqtt restore, then restart; data in deleted files is lost"
 	}
+
 	err := fmt.Errorf("%w: %s: %w; %s", store.ErrFailed, what, cause, advice)
 	if !s.failure.set(err) {
 		return s.failure.get()
 	}
+
 	s.log.Error("store failed; refusing all further writes", "err", err, "dir", s.opts.Dir)
 	s.mu.Lock()
 	s.refuse = err
-	s.room.Broadcast()
+	s.room.Broadcast() // the committer may be stuck on the disk, and would not make room
 	s.work.Signal()
 	s.mu.Unlock()
 	s.ledger.Close()

@@ -95,6 +95,9 @@ func (s *Store) recoverLog(list segments) error {
 	if err := s.resumeClock(t.time); err != nil {
 		return err
 	}
+
+	// The start record takes its watermark from durable. Without a view, only that watermark shows
+	// that the last batch of the previous run was synced.
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {

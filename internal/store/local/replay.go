@@ -43,12 +43,16 @@ func (s *Store) replay(list segments, end int64) error {
 }
 
 func (r *replayer) apply(h *header, body []byte) error {
-	// A start record may be committed in several steps, so commit the earlier records first.
-	if r.records == replayRecords || r.bytes >= replayBytes || h.kind == kindStart {
+	// A start record may be committed in several steps, which do not advance the view's offset. If
+	// they included earlier records, an interrupted replay would apply those twice. A repeated
+	// CONNECT would then publish the will of its own connection.
+	isFull := r.records == replayRecords || r.bytes >= replayBytes
+	if isFull || h.kind == kindStart {
 		if err := r.commit(h.offset); err != nil {
 			return err
 		}
 	}
+
 	r.records, r.bytes = r.records+1, r.bytes+h.size()
 	pos := r.scan.pos - h.size()
 	switch {
@@ -57,6 +61,7 @@ func (r *replayer) apply(h *header, body []byte) error {
 	case r.repair == nil || h.kind != kindChange:
 		return r.t.record(h, body, pos)
 	}
+
 	c, err := view.ParseChange(body)
 	if err == nil {
 		err = r.t.changeDuringRepair(r.repair, h, &c)

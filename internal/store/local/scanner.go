@@ -266,6 +266,7 @@ func (r *scanner) fill(n int) ([]byte, error) {
 		return r.buf[:n], nil
 	}
 
+	// Callers would take io.EOF for the end of the log, and skip the missing records silently.
 	r.buf = r.buf[:0]
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.pos+int64(got)))

@@ -82,7 +82,7 @@ func (s *Store) deliverBatch(b *batch) {
 }
 
 // flushWithHeld flushes the records below end, and then the messages that were held for them. It
-// returns the other held messages.
+// returns the other held messages. The two kinds never share a call; see store.Events.Records.
 func (d *sinkBuffer) flushWithHeld(sink func([]store.Record), held []heldMessage, end int64) []heldMessage {
 	d.flush(sink)
 	for ; len(held) > 0 && held[0].end <= end; held = held[1:] {

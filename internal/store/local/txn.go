@@ -121,6 +121,8 @@ func (t *txn) mark(h *header, pos int64) error {
 // change applies a session or group change, including its effect on wills that have left their
 // session.
 func (t *txn) change(h *header, c *store.Change) error {
+	// After a Detach change, a will that is due stays in its session. A copy would be listed too.
+	dropsWill := c.Kind == store.Connect || c.Kind == store.Remove
 	switch {
 	case c.Kind == store.Connect && store.IsDelayedKey(c.Client):
 		if err := t.settlePublisher(c); err != nil {
@@ -128,7 +130,7 @@ func (t *txn) change(h *header, c *store.Change) error {
 		}
 	case c.Kind == store.WillDone && c.Will != nil:
 		return t.deleteWill(c.Client, willNumber(c.Will.ID))
-	case c.WillAt == store.Immediately && (c.Kind == store.Connect || c.Kind == store.Remove):
+	case c.WillAt == store.Immediately && dropsWill:
 		if err := t.detachWill(c.Client); err != nil {
 			return err
 		}

@@ -56,7 +56,9 @@ func (w *writer) fillAhead(pos, limit int64) error {
 // write appends b to the segment and, if synced is true, syncs it. Preallocation does not extend
 // the file beyond limit.
 func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
+	// Without this watermark, recovery could take damage to an earlier batch for a torn write.
 	setLag(b.items[0].rec, lag(b.first, w.durable.Load()), salt)
+
 	b.segment, b.at = w.segment, w.segment.size.Load()
 	pos := b.at
 	for rest := b.chunks; len(rest) > 0; {
@@ -64,7 +66,8 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 		chunk, rest = w.join(rest)
 		n, err := w.file.WriteAt(chunk, pos)
 		if err != nil {
-			// Recovery needs the space, and would discard the incomplete batch anyway.
+			// Recovery needs the space, and would discard the incomplete batch anyway. The path of
+			// a file in memory may be that of an unrelated file on the disk.
 			if errno.IsNoSpace(err) && w.file.Fd() != vfs.InvalidFd {
 				_ = os.Truncate(w.segment.path, b.at)
 			}
@@ -72,6 +75,7 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 		}
 		pos += int64(n)
 	}
+
 	w.end = b.next()
 	w.segment.size.Store(pos)
 	w.unsynced += b.size
@@ -80,6 +84,7 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 			return err
 		}
 	}
+
 	if synced {
 		if err := w.sync(); err != nil {
 			return err
