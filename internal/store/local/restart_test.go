@@ -88,7 +88,9 @@ func TestReplayOfSeveralRuns(t *testing.T) {
 
 // A replay that went on after a failed transaction would leave its records out of the view for
 // good.
-func TestReadErrorOfTheViewDuringARepair(t *testing.T) {
+func TestReadErrorOfTheViewDuringARepair(t *testing.T) { synctest.Test(t, failEachReadOfARepair) }
+
+func failEachReadOfARepair(t *testing.T) {
 	disk := crashfs.WithoutCrashes()
 	o := local.Options{Dir: "data", FS: disk, DiskReserve: -1, MaxIndexBytes: -1, ViewBytes: 64 << 10}
 	run := func(payload string) store.Position {
@@ -103,8 +105,10 @@ func TestReadErrorOfTheViewDuringARepair(t *testing.T) {
 	// The view is from the first run, and has too little memory to cache its retained message.
 	damaged := run("a" + strings.Repeat(" ", 100<<10))
 	behind := copyWith(t, disk, 0, nil)
-	run("a")
-	run("b")
+	want := []string{"a", "b", "c"}
+	for _, payload := range want {
+		run(payload)
+	}
 	writeFile(t, behind, firstSegment, zeroRecord(damaged.Offset)(contentOf(disk, firstSegment)))
 
 	for n, reached := int32(1), true; reached; n++ {
@@ -112,6 +116,7 @@ func TestReadErrorOfTheViewDuringARepair(t *testing.T) {
 		hooked := hookedDisk{copyWith(t, behind, 0, nil), new(diskHooks)}
 		o.FS, o.Repair = hooked, local.RepairNow
 		o.Step = func(name string) {
+			synctest.Wait() // otherwise Pebble's own reads after it has opened could take the fault
 			hooked.hooks.on(tableRead, func() error {
 				if name == "replay the log" && reads.Add(1) == n {
 					return errHandle
@@ -128,9 +133,9 @@ func TestReadErrorOfTheViewDuringARepair(t *testing.T) {
 			continue
 		}
 
-		recs, _, err := s.FindRetained("state/a", "", nil, 1<<20)
-		if err != nil || len(recs) != 1 || string(recs[0].Payload) != "a" {
-			t.Errorf("read %d: the retained message is %.20v, %v", n, recs, err)
+		recs, _, err := s.FindRetained("state/+", "", nil, 1<<20)
+		if err != nil || !slices.EqualFunc(recs, want, func(r store.Record, payload string) bool { return string(r.Payload) == payload }) {
+			t.Errorf("read %d: the retained messages are %.20v, %v", n, recs, err)
 		}
 		testutil.Must(t, s.Close())
 	}
