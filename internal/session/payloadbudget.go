@@ -36,17 +36,17 @@ type heldPayload struct {
 	holders int
 }
 
-func (b *payloadBudget) hold(c *link, rec *store.Record, force bool) (shared []byte, ok bool) {
+func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force bool) (shared []byte, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	h, size := b.held[rec.Position], int64(len(rec.Payload))
+	h, size := b.held[at], int64(len(payload))
 	if h == nil {
 		if !force && b.used > 0 && b.used+size > c.env.opts.Limits.CatchUpBytes {
 			b.waitLocked(c, size)
 			return nil, false
 		}
-		h = &heldPayload{bytes: rec.Payload}
-		b.held[rec.Position] = h
+		h = &heldPayload{bytes: payload}
+		b.held[at] = h
 		b.used += size
 	}
 	h.holders++

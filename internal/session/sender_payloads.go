@@ -19,7 +19,7 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 	}
 
 	at := budgetPositionOf(rec)
-	shared, ok := out.env.payloads.hold(out.link, &store.Record{Position: at, Payload: rec.Payload}, force)
+	shared, ok := out.env.payloads.hold(out.link, at, rec.Payload, force)
 	if !ok {
 		return false
 	}
