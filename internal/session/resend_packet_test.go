@@ -119,12 +119,12 @@ func TestResendsOfABridge(t *testing.T) {
 	})
 }
 
-// bothSpellings is a store whose messages also belong to their topics with a trailing slash, when
+// resendSpellings is a store whose messages also belong to their topics with a trailing slash, when
 // they are read for a resend.
-type bothSpellings struct{ store.Store }
+type resendSpellings struct{ store.Store }
 
 // Get implements store.Store.
-func (s bothSpellings) Get(at store.Position) (store.Record, error) {
+func (s resendSpellings) Get(at store.Position) (store.Record, error) {
 	rec, err := s.Store.Get(at)
 	rec.Topic, rec.Spelling = "t", store.AlsoWithSlash
 	return rec, err
@@ -133,7 +133,7 @@ func (s bothSpellings) Get(at store.Position) (store.Record, error) {
 // A client would not recognize a resend whose topic does not match its filter.
 func TestResendIsSpelledForItsSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, wrapping(func(s store.Store) store.Store { return bothSpellings{s} }))
+		b := newBroker(t, wrapping(func(s store.Store) store.Store { return resendSpellings{s} }))
 		b.sleep("sub", "t/", 1)
 		b.appendToLog(&store.Message{Topic: "t/", Payload: []byte("x"), QoS: 1})
 		for range 2 {
