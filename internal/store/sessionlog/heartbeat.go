@@ -211,7 +211,8 @@ func (c *Core) CaughtUpWith(client string) time.Time { return c.CaughtUpAt(c.que
 // appendHeartbeatLocked appends a heartbeat if one is due. readMu must be held.
 func (qu *queue) appendHeartbeatLocked(now time.Time, e *effects) {
 	b := &qu.heartbeats
-	// RepeatHeartbeats resends a heartbeat that stays in flight
+	// A second heartbeat in flight would have the same base and be rejected, so a node that reads
+	// slowly would never catch up. RepeatHeartbeats resends a heartbeat that stays in flight.
 	if b.inFlight || now.Before(b.nextAt) || qu.writer.isLeaving() {
 		return
 	}

@@ -108,3 +108,22 @@ func TestBusyReaderIsNotFenced(t *testing.T) {
 		t.Errorf("the busy node was fenced %d times", n)
 	}
 }
+
+// A node whose reads take longer than the heartbeat interval still advances CaughtUpAt. Otherwise
+// everything that waits for it, such as resuming after a pause, would wait until the log is fast.
+func TestCaughtUpAtAdvancesWithSlowReads(t *testing.T) {
+	const intervalsPerRead = 3
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	for round := range 3 {
+		began := w.now
+		for range intervalsPerRead {
+			w.pass(time.Second)
+			n.c.Tick()
+		}
+		w.settle()
+		if at := n.c.CaughtUpAt(0); !at.After(began) {
+			t.Fatalf("round %d: CaughtUpAt = %v, want a time after %v", round, at, began)
+		}
+	}
+}

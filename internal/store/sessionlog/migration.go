@@ -65,6 +65,7 @@ func (m migrationRule) checkKey(x *txn, r *record, h *head, o *outcome) (bool, e
 	case h.isBase(r) || x.endsFork(r, h):
 		step.NoteAccepted(&h.guess)
 		return true, nil
+	// No node has accepted a fenced node's record, which could displace a real candidate.
 	case prev != nil && x.isAlive(r.node):
 		if noted := *prev; step.NoteRejected(&noted.guess) {
 			return false, x.put(r.key, prev, &noted)

@@ -113,6 +113,25 @@ func TestInterruptedSkipKeepsTheView(t *testing.T) {
 	}
 }
 
+// The reader can reach the end of the queue while the node is looking ahead. The state is still the
+// old one then, and the node must not serve it.
+func TestQueueEndsDuringASkip(t *testing.T) {
+	w, disk := newAbsenceWorld(t)
+	n := w.open(disk)
+	end := int64(len(w.log[0]))
+	check(t, errors.Join(n.c.CancelLookAhead(0), n.c.Seek(0, end+1))) // the last record never arrives
+	w.settle()
+	for q := range worldQueues {
+		check(t, n.c.Begin(q))
+	}
+
+	if err := n.c.CheckComplete(); err == nil {
+		t.Errorf("the node takes its %d sessions for current, but only %d exist", n.c.Sessions(), snapshotClients)
+	}
+	w.mustCatchUp(n, worldQueues-1)
+	check(t, n.c.CheckComplete())
+}
+
 func TestNodeReplaysIfSkipsKeepFailing(t *testing.T) {
 	w, disk := newAbsenceWorld(t)
 	n := w.open(disk)

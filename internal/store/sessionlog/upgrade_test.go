@@ -125,6 +125,39 @@ func TestMigrationServesNothingBeforeItsSnapshot(t *testing.T) {
 	w.mustHaveSessions(w.start(vfs.NewMem()))
 }
 
+// A migration accepts a late state record that the old nodes rejected, and their next state record
+// corrects that guess. The late records of a fenced node must not displace the evidence for it.
+func TestMigrationCorrectsAGuessDespiteAFencedNode(t *testing.T) {
+	const lateRecords = 40 // more than a migration remembers per key
+	w := newTrimmedLegacyWorld(t, 1)
+	old, q := w.nodes[0], QueueOf("c0", worldQueues)
+	w.tick()
+	w.pass(11 * time.Minute) // a state record near the start of the log would remain a guess
+	w.tick()
+
+	h, err := old.c.headOf("c0")
+	check(t, err)
+	body, err := stateOf(old.c.db, q, "c0", &h)
+	check(t, err)
+	outdated := record{kind: kindState, node: old.c.nodeID(q), base: h.last - 1, baseTime: h.time, key: "c0", body: body}
+	w.append(q, outdated.append(nil))
+	old.change(subscribe("c0", "later")).settled(w).mustSucceed(t)
+
+	w.appendLeave(q)
+	for range lateRecords {
+		w.append(q, (&record{kind: kindChanges, node: otherNode, base: h.last, baseTime: h.time, key: "c0"}).append(nil))
+	}
+	w.tick()
+	check(t, old.c.rewriteKeys())
+	old.stop(t)
+
+	n := w.start(vfs.NewMem())
+	w.runUntil("the upgrade is finalized", n.isFinalized)
+	if s, err := n.c.Load("c0"); err != nil || s == nil || len(s.Subscriptions) != 2 {
+		t.Errorf("got %+v, %v; want both subscriptions", s, err)
+	}
+}
+
 func TestMigrationStopsAtUnknownKeys(t *testing.T) {
 	refuse := func(t *testing.T) (w *world, old, refused *node) {
 		w = newTrimmedLegacyWorld(t, 1)

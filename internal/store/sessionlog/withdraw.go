@@ -91,6 +91,8 @@ func (w *writer) sendWithdrawal(ch *chain, e *effects) bool {
 			return true
 		}
 	}
+
+	// If the log has lost the key, it has no wills either, and the record would only be rejected.
 	if steps == nil || ch.head.last == none {
 		ch.withdraw = nil
 		return false

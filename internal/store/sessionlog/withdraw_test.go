@@ -159,3 +159,24 @@ func TestWhoMayUseTheWillGrace(t *testing.T) {
 		w.wantPending(c.want...)
 	}
 }
+
+// The log loses the client ID while the will of its abandoned CONNECT is being withdrawn. Nothing
+// is left to withdraw, and the client can connect again.
+func TestWithdrawalEndsIfTheKeyIsLost(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	q := n.c.queueOf("c")
+	n.connect("c", store.Change{Expiry: 1000, Will: willOf(1, 0)})
+	n.c.Abandon("c")
+	n.delaying = true
+	w.settle()
+
+	n.delaying, n.delayed, w.log[q] = false, nil, nil
+	check(t, n.c.Rebuild(q, 0, true))
+	check(t, n.c.Begin(q))
+	w.advance(2)
+	if s := w.mustConnect(n, "c"); s != nil {
+		t.Errorf("unexpected session: %+v", s)
+	}
+	w.wantPending()
+}
