@@ -76,6 +76,7 @@ func (t *tail) leaveOrKeep(source *Source, name string, keep bool, recheck time.
 	defer t.mu.Unlock()
 	f := t.topics[name]
 	switch {
+	// Since findIdle, the topic may have been watched again, or removed because its setup failed.
 	case f == nil || f.idle.IsZero() || source.isNeededLocked(name):
 		return false
 	case keep:
