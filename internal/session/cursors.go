@@ -157,6 +157,7 @@ func (cs *logCursors) fallBackWith(q store.Queue) {
 // leaveLiveDelivery makes catch-up find the messages of q that are on their way to a subscription
 // that is about to end. The router may have matched its current batch without the newer ones.
 func (cs *logCursors) leaveLiveDelivery(q store.Queue, subs []*subscription) {
+	// A cursor that is already catching up finds them anyway, so its related queues may stay live.
 	if p := cs.Find(q); p != nil && p.Live {
 		cs.fallBehind(p, cs.nextIn(q))
 	} else if p == nil && cs.isResumed() {

@@ -49,7 +49,7 @@ func (c *cache) get(k cacheKey) (Answer, bool) {
 	defer c.mu.Unlock()
 	a, ok := c.answers[k]
 	if ok && !time.Now().Before(a.Until) {
-		delete(c.answers, k)
+		delete(c.answers, k) // frees the memory before the next sweep
 		return Answer{}, false
 	}
 	return a, ok
