@@ -119,7 +119,7 @@ func TestQueueEndsDuringASkip(t *testing.T) {
 	w, disk := newAbsenceWorld(t)
 	n := w.open(disk)
 	end := int64(len(w.log[0]))
-	check(t, errors.Join(n.c.CancelLookAhead(0), n.c.Seek(0, end+1))) // the last record never arrives
+	check(t, errors.Join(n.c.CancelLookAhead(0), n.c.Seek(0, end+1))) // one record never arrives
 	w.settle()
 	for q := range worldQueues {
 		check(t, n.c.Begin(q))
