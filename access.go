@@ -11,11 +11,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// Client describes an MQTT client to [Options.Authenticate] and [Options.Authorize].
+// Client describes an MQTT client to [Options.Authenticate], [Options.Authorize] and
+// [Options.Validate].
 type Client struct {
 	ID string
-	// Username is the name that the client claims in Authenticate, and the verified name in
-	// Authorize. It is empty for an anonymous client.
+	// Username is the name that the client claims in Authenticate, and the verified name in the
+	// other functions. It is empty for an anonymous client.
 	Username string
 	Addr     netip.AddrPort
 	// TLS is nil if the connection is not encrypted. It must not be modified.

@@ -16,8 +16,8 @@ var (
 	// ErrUnavailable means that something is down, and that a later attempt may succeed. After this
 	// error from Publish, the message may or may not have been published.
 	//
-	// [Options.Authenticate] and [Options.Authorize] return or wrap it if they cannot decide, for
-	// example because their database is down.
+	// The functions in [Options] return or wrap it if they cannot decide, for example because their
+	// database is down.
 	ErrUnavailable = auth.ErrFunctionUnavailable
 	// ErrStopped means that the broker has stopped or is stopping.
 	ErrStopped = consumer.ErrStopped

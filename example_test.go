@@ -3,6 +3,7 @@ package rocketmqtt_test
 import (
 	"context"
 	"crypto/subtle"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
@@ -69,6 +70,36 @@ func ExampleOptions_access() {
 	// Output:
 	// guess is refused
 	// pump may not subscribe to valve/#
+}
+
+// Messages under sensors/ must be JSON. This client uses MQTT 3, which cannot report a refusal.
+func ExampleOptions_validate() {
+	broker, err := rocketmqtt.Start(context.Background(), rocketmqtt.Options{
+		Validate: func(_ context.Context, c rocketmqtt.Client, m rocketmqtt.Incoming) error {
+			if strings.HasPrefix(m.Topic, "sensors/") && len(m.Payload) > 0 && !json.Valid(m.Payload) {
+				fmt.Println("refused a message from", c.ID)
+				return errors.New("the payload is not JSON")
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer broker.Close()
+
+	client := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + broker.Addr()).SetClientID("oven"))
+	client.Connect().Wait()
+	defer client.Disconnect(0)
+
+	received := make(chan mqtt.Message)
+	client.Subscribe("sensors/#", 1, func(_ mqtt.Client, m mqtt.Message) { received <- m }).Wait()
+	client.Publish("sensors/oven", 1, false, "warm").Wait()
+	client.Publish("sensors/oven", 1, false, `{"celsius":180}`)
+	fmt.Println(string((<-received).Payload()))
+	// Output:
+	// refused a message from oven
+	// {"celsius":180}
 }
 
 // touchesSecret reports whether a topic or a filter can refer to a topic under secret/.

@@ -1,5 +1,6 @@
 // Package rocketmqtt runs the MQTT broker inside a Go program or a test. The program can decide who
-// may connect and use which topics, and can publish and subscribe without an MQTT client.
+// may connect and use which topics, can refuse messages for their content, and can publish and
+// subscribe without an MQTT client.
 package rocketmqtt
 
 import (
@@ -47,6 +48,19 @@ type Options struct {
 	// [context.DeadlineExceeded]. That refuses the request too, but existing subscriptions and
 	// their messages stay.
 	Authorize func(ctx context.Context, c Client, action Action, topic string) error
+
+	// Validate, if not nil, can refuse a client's message for its content. It is called in the same
+	// way, after the permissions and before the store, for one message of a client at a time. It
+	// sees a will at CONNECT, and a delayed message when it is sent.
+	//
+	// After an error or a panic, an MQTT 5 client gets the reason code 0x99, and the key
+	// deniedPublish decides about an MQTT 3 client. The key deniedWill decides about a will. The
+	// error appears in the log and in diagnostics, so it should not quote the payload. After
+	// [ErrUnavailable] or a timeout, the message is neither stored nor acknowledged as accepted.
+	//
+	// Messages from [Broker.Publish], the HTTP API, this broker's bridges, imports and RocketMQ
+	// applications do not pass it, and neither do those of clients on other nodes.
+	Validate func(ctx context.Context, c Client, m Incoming) error
 }
 
 // Broker is a running broker. It is safe for concurrent use.
@@ -86,7 +100,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	}
 	cfg, report, err := node.LoadConfig(config.Options{
 		DataDir: o.Dir, Set: set, Base: o.defaults(),
-		Functions: config.Functions{Authenticate: o.Authenticate != nil, Authorize: o.Authorize != nil},
+		Functions: config.Functions{Authenticate: o.Authenticate != nil, Authorize: o.Authorize != nil, Validate: o.Validate != nil},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("rocketmqtt: %w", err)
@@ -112,7 +126,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		defer close(b.done)
 		defer stop()
 		err := node.Run(running, cfg, log, node.Control{
-			Ready: func(n *node.Node) { ready <- n }, Login: o.authenticator(), Authorizer: o.authorizer(log),
+			Ready: func(n *node.Node) { ready <- n }, Login: o.authenticator(), Authorizer: o.authorizer(log), Validator: o.validator(),
 		})
 		b.err = errors.Join(err, remove())
 	}()

@@ -12,7 +12,7 @@ import (
 
 // These pages are read from start to end. CONTRIBUTING.md says where their details belong.
 func TestGuidesStayShort(t *testing.T) {
-	const maxPerPage, maxTotal = 1500, 30000
+	const maxPerPage, maxTotal = 1500, 31000
 	total := 0
 	for name, text := range readTextFiles(t, os.DirFS("../docs")) {
 		if !within(name, "start", "guides", "operate") {

@@ -208,7 +208,7 @@ type Auth struct {
 }
 
 // Functions lists the functions that an embedding program has supplied.
-type Functions struct{ Authenticate, Authorize bool }
+type Functions struct{ Authenticate, Authorize, Validate bool }
 
 // JWT configures authentication with JSON Web Tokens.
 type JWT struct {

@@ -11,7 +11,8 @@ func permissionKeys() []Key {
 		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose),
 			func(c *Config) *string { return &c.ACL.DeniedPublish },
 			"How to respond when an MQTT 3 client publishes to a forbidden topic. "+
-				"acknowledge drops the message but acknowledges it, and close disconnects the client. MQTT 5 clients always receive 0x87."),
+				"acknowledge drops the message but acknowledges it, and close disconnects the client. MQTT 5 clients always receive 0x87. "+
+				"This key and deniedWill also apply to the content that a Go program's Validate refuses, with the code 0x99."),
 		key(ServiceConf, "deniedWill", DeniedRefuse, oneOf(DeniedRefuse, DeniedDrop), func(c *Config) *string { return &c.ACL.DeniedWill },
 			"How to respond when a client connects with a will whose topic it may not publish to. refuse rejects the connection "+
 				"with 0x87. drop accepts it without the will and logs a warning; mosquitto also accepts such clients."),

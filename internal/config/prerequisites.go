@@ -156,7 +156,7 @@ func (l *loader) accessPrerequisites() []prerequisite {
 		{"httpCaFile httpCertFile httpKeyFile", hasLoginHook || hasACLHook || c.JWT.KeysURL != "", "httpLoginUrl=URL"},
 		{"http*Answer", h.Preset == "" || h.Preset == hook.GoAuth, "httpPreset"},
 		{"certificateUser", slices.ContainsFunc(c.AllListeners(), (*Listener).verifiesCertificates), "sslCaCertFile=FILE"},
-		{"deniedPublish", mayDeny, "aclFile=FILE"},
+		{"deniedPublish", mayDeny || c.Auth.Functions.Validate, "aclFile=FILE"},
 		{"maxConnPerUser maxConnectRatePerUser", hasUsers, "passwordFile=FILE"},
 		{"showPublishersTo", hasUsers || slices.Contains(c.ACL.ShowPublishersTo, "*"), "passwordFile=FILE"},
 	}

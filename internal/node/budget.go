@@ -65,7 +65,8 @@ func (n *Node) memoryProblems() []health.Problem {
 // workers returns server.Options.Workers. A few keep the embedded store busy, but hiding the
 // latency of other servers takes many.
 func workers(c *config.Config) int {
-	if c.Store.Type == config.StoreRocketMQ || c.HTTP.Login.URL != "" || c.Auth.Functions.Authenticate || c.HasAuthorizer() {
+	callsProgram := c.Auth.Functions != config.Functions{}
+	if c.Store.Type == config.StoreRocketMQ || c.HTTP.Login.URL != "" || c.HTTP.ACL.URL != "" || callsProgram {
 		return max(c.Quotas.PendingConnects, 128)
 	}
 	return max(c.Quotas.PendingConnects/8, 128)

@@ -233,6 +233,7 @@ func (n *Node) sessionOptions() session.Options {
 		NoAuth:            !c.AnyListenerAuthenticates(),
 		NoBridges:         len(c.Bridges)+len(c.Webhooks) == 0,
 		TokenInUsername:   c.JWT.In == config.TokenInUsername,
+		Validator:         n.control.Validator,
 		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
 		DropDeniedWill:    c.ACL.DeniedWill == config.DeniedDrop,
 		ShowPublishersTo:  c.ACL.ShowPublishersTo,

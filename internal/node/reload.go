@@ -45,9 +45,10 @@ type Control struct {
 	// new Node, which it passes to Ready.
 	AwaitDisk bool
 
-	// Login and Authorizer are the functions that config.Functions announces.
+	// These are the functions that config.Functions announces.
 	Login      auth.Authenticator
 	Authorizer auth.Authorizer
+	Validator  auth.Validator
 
 	Host Host
 

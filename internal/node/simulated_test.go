@@ -45,6 +45,11 @@ func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 
 // simulateOn is like simulateAt, with a disk of the given size.
 func simulateOn(t *testing.T, boot time.Time, diskSize int64, settings ...string) *simulated {
+	return simulateWith(t, node.Control{}, boot, diskSize, settings...)
+}
+
+// simulateWith is like simulateOn, and replaces the field Host of control.
+func simulateWith(t *testing.T, control node.Control, boot time.Time, diskSize int64, settings ...string) *simulated {
 	s := &simulated{t: t, files: crashfs.WithoutCrashes()}
 	s.setClock(boot)
 
@@ -58,7 +63,7 @@ func simulateOn(t *testing.T, boot time.Time, diskSize int64, settings ...string
 		return nil
 	}))
 
-	control := node.Control{Host: node.Host{Disk: disk, Wall: s.wall}}
+	control.Host = node.Host{Disk: disk, Wall: s.wall}
 	s.harness = nodetest.Start(t, nodetest.Config(t, "", settings...), nodetest.Options{Control: control})
 	t.Cleanup(func() { s.delay.Store(0) }) // before the node stops
 	return s

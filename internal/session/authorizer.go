@@ -118,23 +118,8 @@ func (az *authorizer) maySubscribe(filter string) bool {
 }
 
 // checkWillPermission returns an error if the client may not publish the will message in its
-// CONNECT. With Options.DropDeniedWill, it removes the will from p instead.
+// CONNECT.
 func (az *authorizer) checkWillPermission(p *mqtt.Connect) *mqtt.Error {
-	fault := az.willFault(p)
-	if fault == nil || fault.Code != mqtt.NotAuthorized || !az.env.opts.DropDeniedWill {
-		return fault
-	}
-	p.HasWill, p.Will = false, mqtt.Will{}
-	az.env.stats.Rejected[RejectedDenied].Add(1)
-	az.env.log.Warn("dropped the will of a new client, because it may not publish to the topic",
-		append([]any{"client", az.id, "user", az.principal, "address", az.peer.Addr}, fault.LogFields...)...)
-	return nil
-}
-
-func (az *authorizer) willFault(p *mqtt.Connect) *mqtt.Error {
-	if !p.HasWill {
-		return nil
-	}
 	name := az.env.realTopic(string(p.Will.Topic))
 	d := az.perms.Load().MayPublish(name)
 	switch {

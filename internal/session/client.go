@@ -89,6 +89,7 @@ func (c *Client) stoppedLocked() {
 	if c.authz.remote != nil {
 		c.authz.remote.stop()
 	}
+	c.in.stopValidationLocked()
 	c.out.freezeLocked()
 	c.backlog.dropQueryLocked()
 	c.retained.cancelWaitsLocked()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
@@ -26,6 +27,7 @@ type clientPolicy struct {
 	rules           atomic.Pointer[acl.Rules] // replaces Listener.Rules; see Manager.SetRules
 	checkDeliveries bool                      // see Options.CheckDeliveries
 	bans            *ban.List                 // may be nil
+	validator       auth.Validator            // may be nil
 
 	// These correspond to the fields of Limits.
 	publishRate    int
@@ -52,6 +54,7 @@ func newListenerPolicy(o *Options, name string, l Listener) *clientPolicy {
 		lenient:         o.Leniency,
 		checkDeliveries: o.CheckDeliveries,
 		bans:            o.Bans,
+		validator:       o.Validator,
 		publishRate:     o.Limits.PublishRate,
 		publishBytes:    o.Limits.PublishBytes,
 		queuedMessages:  o.Limits.QueuedMessages,

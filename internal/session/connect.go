@@ -53,7 +53,7 @@ func (c *Client) handleBeforeConnack(h mqtt.Header, body []byte) bool {
 func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 	if fault == nil {
 		// checked here so that it does not count as an authentication failure
-		fault = c.authz.checkWillPermission(p)
+		fault = c.admitWill(p)
 	}
 	if fault == nil {
 		fault = c.beginAdmitted(p)

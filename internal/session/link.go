@@ -325,6 +325,7 @@ var reasonOf = map[mqtt.ReasonCode]string{
 	mqtt.UnspecifiedError: storeFailed,
 	mqtt.NotAuthorized:    mayNotPublish,
 
+	mqtt.PayloadFormatInvalid:   invalidMessage,
 	mqtt.ImplementationSpecific: authorizerUnavailable,
 	mqtt.PacketIDNotFound:       "the packet ID is not in flight",
 }

@@ -56,16 +56,18 @@ type Options struct {
 	// Chains holds the authentication methods of every listener, by Peer.Listener. They determine
 	// which permissions an offline session can have; see Stored. If nil, those are unknown.
 	Chains map[string]*auth.Chain
-	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic.
-	// By default, the client is refused.
+	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic,
+	// or if Validator refuses the will. By default, the client is refused.
 	DropDeniedWill bool
 	// Authorizer is the optional authorization server. Its denials override Rules.
 	Authorizer auth.Authorizer
 	// ReauthorizeInterval is how often Authorizer is asked again about existing subscriptions. If
 	// it is 0, a decision lasts until the connection ends.
 	ReauthorizeInterval time.Duration
-	// CloseDenied disconnects an MQTT 3 client that publishes without permission. By default, the
-	// message is acknowledged and dropped.
+	// Validator, if not nil, can refuse a client's message or will for its content.
+	Validator auth.Validator
+	// CloseDenied disconnects an MQTT 3 client that publishes without permission, or whose message
+	// Validator refuses. By default, the message is acknowledged and dropped.
 	CloseDenied bool
 	// ShowPublishersTo lists the users that may ask who published a message. "*" stands for all
 	// clients. See provenance.go.

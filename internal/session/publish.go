@@ -73,6 +73,9 @@ func (in *receiver) authorize(p *mqtt.Publish, name, full string) error {
 	default:
 		return in.deny(p, name, d)
 	}
+	if in.policy.validator != nil {
+		return in.validatePublish(p, name, full)
+	}
 	in.accept(p, full)
 	return nil
 }
@@ -381,13 +384,18 @@ func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 	in.sendAckLocked(a)
 }
 
-// deny answers a publish that the client has no permission for. In MQTT 3, the only way to signal
-// this is to close the connection [MQTT-3.3.5-2 in 3.1.1]. Most clients would then reconnect and
-// send the same message again, so by default the message is acknowledged as if it had been
-// accepted.
+// deny answers a publish that the client has no permission for.
 func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 	in.env.stats.Rejected[RejectedDenied].Add(1)
 	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, LogFields: []any{"topic", name, "rule", ruleSource(d)}}
+	return in.refusePublish(p, e)
+}
+
+// refusePublish answers a publish that would be refused again if the client repeated it. In MQTT 3,
+// the only way to signal this is to close the connection [MQTT-3.3.5-2 in 3.1.1]. Most clients
+// would then reconnect and send the same message again, so by default the message is acknowledged
+// as if it had been accepted.
+func (in *receiver) refusePublish(p *mqtt.Publish, e *mqtt.Error) error {
 	code := e.Code
 	if in.version != mqtt.V5 {
 		if in.env.opts.CloseDenied {
@@ -399,13 +407,19 @@ func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 	return in.answerPublish(p, code)
 }
 
-// failAuthzUnavailable answers a publish that could not be authorized because the authorization
-// server is unavailable. In MQTT 3 this closes the connection, so that the client does not assume
-// that the message was accepted.
+// failAuthzUnavailable answers a publish about which the authorization server or the validator has
+// not decided. In MQTT 3 this closes the connection, so that the client does not assume that the
+// message was accepted.
 func (in *receiver) failAuthzUnavailable(p *mqtt.Publish, name string, err error) error {
 	in.env.stats.Rejected[RejectedFailed].Add(1)
 	e := authzUnavailable(mqtt.ImplementationSpecific, err)
 	e.LogFields = append(e.LogFields, "topic", name)
 	in.report(msgPublishRefused, e)
-	return in.answerPublish(p, e.Code)
+	if err := in.answerPublish(p, e.Code); err != nil {
+		return err
+	}
+	if in.version != mqtt.V5 && p.QoS > 0 {
+		in.awaitAllAnswers()
+	}
+	return nil
 }

@@ -36,6 +36,8 @@ type receiverExtra struct {
 	aliasBytes int      // their total length
 	// With lenientMqtt, the QoS 2 messages that were refused, and in MQTT 3 the skipped messages.
 	refused inflight.IDSet
+
+	validation validation
 }
 
 // incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.

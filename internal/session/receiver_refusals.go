@@ -67,6 +67,17 @@ func (in *receiver) awaitEarlierAnswersLocked(ring *inflight.AckRing, token uint
 	}
 }
 
+// awaitAllAnswers stops the reader until every message has been answered. In MQTT 3, a refusal
+// closes the connection only after the earlier acknowledgments. A message that was read in the
+// meantime would overtake the refused one, which the client repeats [MQTT-4.6.0-6 in 3.1.1].
+func (in *receiver) awaitAllAnswers() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for in.countPendingAcks() > 0 && in.takesPublishesLocked() {
+		in.awaitAnswerLocked()
+	}
+}
+
 // awaitAnswerLocked releases the lock until the next call of wake.
 func (in *receiver) awaitAnswerLocked() {
 	if in.space == nil {

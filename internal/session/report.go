@@ -144,6 +144,8 @@ const (
 	mayNotPublish         = "the client may not publish to this topic"
 	mayNotRead            = "the client may not read any topic that matches this filter"
 	mayNotPublishWill     = "the client may not publish to its will topic"
+	invalidMessage        = "the program has refused the content of the message"
+	invalidWill           = "the program has refused the content of the will"
 	authorizerUnavailable = "the authorization server is unavailable"
 	enableHint            = "set enableMetaModule=true to enable them; retained messages also need retainAvailable=true"
 	shuttingDown          = "the server is shutting down"

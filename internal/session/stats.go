@@ -51,7 +51,7 @@ type Refusal int
 
 // The classes of refusals.
 const (
-	// the client failed authentication or authorization, or is banned
+	// the client failed authentication or authorization, is banned, or its will was refused
 	RefusedLogin       Refusal = iota
 	RefusedProtocol            // the first packet was not a valid CONNECT
 	RefusedQuota               // a quota or rate limit was reached, or the store is full
@@ -63,7 +63,7 @@ const (
 
 func refusal(code mqtt.ReasonCode) Refusal {
 	switch code {
-	case mqtt.BadUserNameOrPassword, mqtt.NotAuthorized, mqtt.Banned:
+	case mqtt.BadUserNameOrPassword, mqtt.NotAuthorized, mqtt.Banned, mqtt.PayloadFormatInvalid:
 		return RefusedLogin
 	case mqtt.QuotaExceeded, mqtt.ConnectionRateExceeded:
 		return RefusedQuota
@@ -91,6 +91,7 @@ const (
 	// the connection ended while the message waited for the rate limit
 	RejectedThrottled
 	RejectedDelayed // there are too many delayed messages
+	RejectedInvalid // Options.Validator has refused the content
 	rejections
 )
 

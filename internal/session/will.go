@@ -25,6 +25,35 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	return c.m.checkName(name)
 }
 
+// admitWill checks the permission for the will of a CONNECT, and then its content. A non-nil result
+// refuses the CONNECT. With Options.DropDeniedWill, a refused will is removed from p instead.
+func (c *Client) admitWill(p *mqtt.Connect) *mqtt.Error {
+	if !p.HasWill {
+		return nil
+	}
+	fault := c.authz.checkWillPermission(p)
+	if fault == nil && c.policy.validator != nil {
+		fault = c.in.validateWill(&p.Will)
+	}
+	if fault == nil || !c.m.opts.DropDeniedWill {
+		return fault
+	}
+
+	about := append([]any{"client", c.id, "user", c.principal, "address", c.peer.Addr}, fault.LogFields...)
+	switch fault.Code {
+	case mqtt.NotAuthorized:
+		c.m.stats.Rejected[RejectedDenied].Add(1)
+		c.m.log.Warn("dropped the will of a new client, because it may not publish to the topic", about...)
+	case mqtt.PayloadFormatInvalid:
+		c.m.stats.Rejected[RejectedInvalid].Add(1)
+		c.m.log.Warn("dropped the will of a new client, because the program has refused its content", about...)
+	default: // undecided, so the client has to try again
+		return fault
+	}
+	p.HasWill, p.Will = false, mqtt.Will{}
+	return nil
+}
+
 // checkWillSize refuses a will that the store could not publish, while the client can still learn
 // of that. It follows authentication, because the user name is a part of the message.
 func (c *Client) checkWillSize(p *mqtt.Connect) *mqtt.Error {

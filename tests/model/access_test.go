@@ -127,6 +127,12 @@ func (a *access) setFault(s step) {
 	a.fault = s
 }
 
+func (a *access) isBroken() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.fault != nil
+}
+
 func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var q struct {
 		ClientID, Topic, Action string

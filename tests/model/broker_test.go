@@ -223,6 +223,7 @@ func (p *process) start() {
 		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.systemTime},
 		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		Repair:    p.needsRepair,
+		Validator: p.validator(),
 		AwaitDisk: p.w.hasDiskErrors, // in other scripts, any failure of a store is a finding
 		Reload:    p.reload, Ready: func(n *node.Node) {
 			p.running.Store(n)

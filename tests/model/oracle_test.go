@@ -139,6 +139,9 @@ func (o *oracle) permitted(d *device, during span, allows func(grant) bool) perm
 }
 
 func (o *oracle) mayWrite(m *message, during span) permission {
+	if o.isInvalid(m) {
+		return permission{}
+	}
 	return o.permitted(m.from, during, func(g grant) bool { return covers(g.write, m.topic) })
 }
 

@@ -139,3 +139,29 @@ func (a authorizeFunction) Authorize(ctx context.Context, q *AuthzRequest) (Auth
 	}
 	return AuthzResult{Allowed: denial == nil && undecided == nil}, undecided
 }
+
+// Content is a message or a will that a client has sent.
+type Content struct {
+	Topic   string // without a $delayed prefix
+	Payload []byte
+	Forward []byte // see mqtt.Publish.Forward
+	QoS     byte
+	Retain  bool
+	Will    bool
+}
+
+// Validator returns the reason to refuse a client's message, or else the reason why it has not
+// decided. It may block until ctx is done, and must be safe for concurrent use.
+type Validator func(ctx context.Context, client *Request, m *Content) (refusal, undecided error)
+
+// ValidateBy returns a Validator that accepts a message if f returns nil. f gets a copy of the
+// message.
+func ValidateBy(f func(context.Context, *Request, *Content) error) Validator {
+	running := make(calls, maxCalls)
+	return func(ctx context.Context, client *Request, m *Content) (refusal, undecided error) {
+		// f can outlast the packet, and must not be able to change what is stored.
+		own := *m
+		own.Topic, own.Payload, own.Forward = strings.Clone(m.Topic), bytes.Clone(m.Payload), bytes.Clone(m.Forward)
+		return running.run(ctx, client, "Validate", func(ctx context.Context) error { return f(ctx, client, &own) })
+	}
+}

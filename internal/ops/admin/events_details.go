@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
@@ -14,7 +15,7 @@ import (
 // but may still be substrings of a large buffer.
 type details struct {
 	topic, filter string
-	rule          string      // the rule that denied the operation
+	rule          string      // the rule that denied the operation, or the error of Validate
 	hint          string      // never a part of a large buffer
 	user          string      // the name with which a client has failed to log in
 	firstLevel    string      // a first-level topic that cannot get a RocketMQ topic
@@ -42,6 +43,9 @@ func detailsOf(e *mqtt.Error) (d details) {
 			err, _ := e.LogFields[i+1].(error)
 			first, _ := errors.AsType[store.FirstLevelError](err)
 			d.firstLevel = truncate(string(first))
+			if e.Code == mqtt.PayloadFormatInvalid {
+				d.rule = truncate(fmt.Sprint(err))
+			}
 		}
 	}
 	return d

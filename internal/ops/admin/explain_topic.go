@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -189,8 +190,11 @@ func describeSimilar(name string, similar []string) string {
 // describeRefusal returns the reason for a refusal, with the rule that decided at the time, and the
 // remedy. action is what the client tried to do.
 func describeRefusal(ev *nodeEvent, action string) (why, remedy string) {
-	if ev.details.rule == "" {
+	switch {
+	case ev.details.rule == "":
 		return ev.Reason, cmp.Or(ev.Hint, lookUpReason)
+	case ev.ReasonCode == mqtt.PayloadFormatInvalid:
+		return fmt.Sprintf("%s: %q", ev.Reason, ev.details.rule), ev.Hint
 	}
 	return fmt.Sprintf("%s (%s)", ev.Reason, ev.details.rule), permissionRemedy(ev.User, action)
 }

@@ -114,7 +114,7 @@ func connections() []family {
 			p(s.Sessions.Refused[session.RefusedUnsupported].Load(), "unsupported")
 			p(s.Sessions.Refused[session.RefusedUnavailable].Load(), "unavailable")
 		}, "Number of connections refused. limit: maxConn was reached. handshake: the TLS, WebSocket or QUIC handshake failed. "+
-			"login: wrong credentials, or not authorized. protocol: no valid CONNECT. "+
+			"login: wrong credentials, not authorized, or a will that a Go program refused. protocol: no valid CONNECT. "+
 			"quota: maxSessions or a limit per address or user was reached, or the disk is full. "+
 			"unsupported: the client requires a feature that this broker "+
 			"lacks. unavailable: the node is busy or shutting down, or its store is not responding."),
@@ -248,6 +248,7 @@ func messages() []family {
 			p(s.Sessions.Rejected[session.RejectedFailed].Load(), "failed")
 			p(s.Sessions.Rejected[session.RejectedThrottled].Load(), "throttled")
 			p(s.Sessions.Rejected[session.RejectedDelayed].Load(), "delayed_limit")
+			p(s.Sessions.Rejected[session.RejectedInvalid].Load(), "invalid")
 		}, "Number of publishes refused. The publisher is notified unless noted otherwise. "+
 			"topic: no client may publish to the topic. denied: this client lacks permission (see docs/guides/permissions.md); MQTT 3 "+
 			"clients are not notified. retain: retained messages are disabled (enableMetaModule=false). "+
@@ -256,7 +257,9 @@ func messages() []family {
 			"MQTT 3 clients may not be notified. "+
 			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
 			"delayed_limit: maxDelayedMessages or maxDelayedBytes was reached. "+
-			"failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. "+
+			"invalid: a Go program's Validate refused the content; MQTT 3 clients may not be notified. "+
+			"failed: the store failed or is closed, RocketMQ did not accept the message within queueFailover, or the authorization "+
+			"server or a Go function did not decide. "+
 			"throttled: the connection closed while the client was throttled by maxPublishRate or maxPublishBytes; the publisher "+
 			"is not notified."),
 	}
