@@ -9,7 +9,9 @@ ARG TARGETARCH
 ENV CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH
 WORKDIR /src
 COPY . .
+# A cached base image may have an older patch release than the one that releases are built with.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
+	export GOTOOLCHAIN="go$(cat packaging/go-version)" && \
 	mkdir -p /out/data && \
 	bash packaging/compile /out/rocketmqtt && \
 	bash packaging/licenses >/out/LICENSES && \

@@ -4,6 +4,8 @@ SHELL := bash
 
 GOLANGCI_VERSION := v2.16.0
 GOLANGCI         := .tools/golangci-lint-$(GOLANGCI_VERSION)
+GOVULNCHECK      := golang.org/x/vuln/cmd/govulncheck@v1.11.0
+VULNFLAGS        ?=
 FUZZTIME         ?= 60s
 BENCH            ?= .
 SEARCHMINUTES    ?= 10
@@ -23,7 +25,7 @@ GOFLAGS     := $(shell tests/goflags)
 
 export TESTFLAGS WITHOUT SEARCHMINUTES CGO_ENABLED GOFLAGS
 
-.PHONY: build rocketmqtt run test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-waits bench-fleet capacity microbench pgo dist dist-test clean
+.PHONY: build rocketmqtt run test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-waits bench-fleet capacity microbench pgo vulncheck dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
@@ -125,6 +127,15 @@ pgo: ## renews packaging/cpu.pgo, the profile that guides the compiler in the re
 	PROFILE_DIR=$$dir go -C bench run . -binary "$$dir/rocketmqtt" -brokers rocketmqtt \
 		-run 4to4,fanin-qos1,fanout,filters,retained,devices,backend,puback,subscribe -rounds 1 -measure 5500ms >/dev/null; \
 	go tool pprof -proto -output packaging/cpu.pgo "$$dir"/*.cpu
+
+# govulncheck examines the standard library of the Go that it finds. -exec sets GOOS only for the
+# analysis, so that the tool itself is built for this machine.
+vulncheck: ## looks for known vulnerabilities in the dependencies and in the Go of "make dist"
+	set -eu; export GOTOOLCHAIN=go$$(<packaging/go-version); \
+	for os in linux darwin windows; do \
+		echo "GOOS=$$os"; \
+		go run -exec "env GOOS=$$os" $(GOVULNCHECK) $(VULNFLAGS) -tags nochecks . ./cmd/rocketmqtt; \
+	done
 
 dist: ## builds archives, deb, rpm, image and chart in dist/; PLATFORMS=linux/amd64 builds fewer
 	tests/install dist

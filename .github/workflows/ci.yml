@@ -76,6 +76,19 @@ jobs:
       - uses: ./.github/actions/setup
       - run: make search
 
+  vulncheck:
+    name: make vulncheck
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: packaging/go-version
+          cache: false # the other jobs use the same key, and need more than this one would save
+      - run: make vulncheck
+
   fuzz:
     name: make fuzz
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

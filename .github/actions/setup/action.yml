@@ -6,9 +6,9 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        # A change is checked with the oldest supported Go, and the nightly jobs use the newest one.
-        # go.mod would select 1.27.0, without the later fixes.
-        go-version: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && '1.27.x' || 'stable' }}
+        # A change is checked with the Go of the releases, and the nightly jobs use the newest one.
+        go-version-file: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'packaging/go-version' || '' }}
+        go-version: ${{ github.event_name != 'push' && github.event_name != 'pull_request' && 'stable' || '' }}
         check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: actions/setup-java@v4
