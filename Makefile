@@ -1,4 +1,4 @@
-# Builds, tests and checks rocketmqtt. CONTRIBUTING.md describes the targets.
+# Builds, tests and checks rocketmqtt. docs/design/testing.md describes the targets.
 
 SHELL := bash
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// These pages are read from start to end. CONTRIBUTING.md says where their details belong.
+// These pages are read from start to end. docs/design/writing.md says where their details belong.
 func TestGuidesStayShort(t *testing.T) {
 	const maxPerPage, maxTotal = 1500, 31000
 	total := 0

@@ -20,13 +20,13 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// Every test in CONTRIBUTING.md's table of guarantees exists and is part of "make test-all".
+// Every test in the table of guarantees exists and is part of "make test-all".
 func TestGuaranteesAreInMakeTestAll(t *testing.T) {
-	_, table, _ := strings.Cut(readFile(t, "CONTRIBUTING.md"), "| Guarantee |")
+	_, table, _ := strings.Cut(readFile(t, "docs/design/testing.md"), "| Guarantee |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	cells := regexp.MustCompile("`([a-z0-9/]+)` (Test[\\w, ]+)").FindAllStringSubmatch(table, -1)
 	if len(cells) == 0 {
-		t.Fatal("CONTRIBUTING.md has no table of guarantees")
+		t.Fatal("docs/design/testing.md has no table of guarantees")
 	}
 	for _, cell := range cells {
 		dir, source := cell[1], ""
