@@ -11,7 +11,12 @@ import (
 // A broker that finds a queue empty suspends the long poll without looking again. A message that
 // arrives between those two steps therefore wakes nobody, and waits for the next message or for the
 // broker's sweep, which runs every 5 s (PullRequestHoldService). That race is over once the poll is
-// suspended, so a single check is enough.
+// suspended, so a single check finds such a message.
+//
+// A suspended poll can still miss a message. The sweep takes the polls out of their list, compares
+// them with the end of the queue, and puts them back. A message that arrives between the last two
+// steps also waits for the next message or sweep. That window is tiny, and covering it would take
+// repeated checks of every idle queue, so a node accepts the delay.
 
 // PollCheckDelay is how long a long poll may go unanswered before the end of its queue is checked.
 // A busy queue answers sooner, and so costs no checks.
