@@ -4,6 +4,7 @@ package internal_test
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +13,8 @@ import (
 )
 
 // The Chinese README has the code blocks of the sections that it translates, in the same order, and
-// no inline code that the English pages lack. Other tests run the English commands.
+// no inline code that the English pages lack. It has every guarantee and limitation. Other tests
+// run the English commands.
 func TestChineseReadme(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile("../" + name)
@@ -35,6 +37,14 @@ func TestChineseReadme(t *testing.T) {
 	for _, code := range codeSpan.FindAllString(fencedBlock.ReplaceAllString(chinese, ""), -1) {
 		if !strings.Contains(readme+java, code) {
 			t.Errorf("%s is not in the English pages", code)
+		}
+	}
+
+	items := regexp.MustCompile(`(?m)^(-|\d+\.) `)
+	for heading, translated := range map[string]string{"## Guarantees": "## \u4fdd\u8bc1", "## Limitations": "## \u9650\u5236"} {
+		got := items.FindAllString(between(chinese, translated, "\n## "), -1)
+		if want := items.FindAllString(between(readme, heading, "\n## "), -1); !slices.Equal(got, want) {
+			t.Errorf("the translation of %q has the items %q, want %q", heading, got, want)
 		}
 	}
 }

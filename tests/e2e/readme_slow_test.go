@@ -16,7 +16,7 @@ func TestReadmeWithoutMake(t *testing.T) {
 
 // Each Go release sets a build tag with its name, so the tag stands in for the release.
 func TestUnsupportedGoNamesTheRemedy(t *testing.T) {
-	doc := findIn(t, "README.md", "(?s)(Go 1\\.\\d+).*?`(export GOTOOLCHAIN=[^`]+)`")
+	doc := findIn(t, "docs/start/install.md", "(?s)(Go 1\\.\\d+).*?`(export GOTOOLCHAIN=[^`]+)`")
 	build := exec.CommandContext(t.Context(), "go", "-C", repository, "build", "-tags=go1.28", "-o", os.DevNull, "./cmd/rocketmqtt")
 	out, _ := build.CombinedOutput()
 
