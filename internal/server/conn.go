@@ -32,6 +32,7 @@ type conn struct {
 	ahead       *readAhead     // input that follows c.in; nil unless the client is throttled
 	skip        *skippedPacket // the packet that the start of c.in belongs to, if it is skipped
 	step        uint64         // the loop step that the reader is executing, or 0
+	bytesIn     int64          // see countInput
 	lastRead    int            // size of the last read in bytes
 	packetSize  int            // size of the packet at the start of c.in; 0 if unknown
 	maxPacket   int32          // 0 until connected
@@ -77,9 +78,10 @@ type conn struct {
 	// during I/O or a callback.
 	mu           sync.Mutex
 	out          queue
-	uncounted    uint64 // packets queued since the last write
+	bytesOut     int64  // MQTT bytes that have been written
 	writing      int    // bytes of out that a loop is currently writing
 	overflow     int    // bytes queued since the queue became full
+	uncounted    uint32 // packets queued since the last write
 	burst        burst
 	writer       writerState
 	writable     bool // the socket has become writable since the last write began

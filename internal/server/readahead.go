@@ -65,7 +65,7 @@ func (c *conn) runReadAhead(a *readAhead) {
 	chunk := make([]byte, readAheadChunk)
 	for more := true; more; {
 		n, err := c.stream.Read(chunk)
-		c.s.stats.bytesIn.Add(uint64(n))
+		c.countInput(n)
 		c.s.readAhead.Add(int64(n))
 		drained := errors.Is(err, errWouldBlock)
 		if drained {
@@ -223,6 +223,6 @@ func (c *conn) Gone() bool {
 	}
 	n, err := c.stream.Read(in.free())
 	in.w += n // These bytes are handled after the current packet.
-	c.s.stats.bytesIn.Add(uint64(n))
+	c.countInput(n)
 	return n == 0 && err != nil && !errors.Is(err, errWouldBlock)
 }

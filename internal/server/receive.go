@@ -84,7 +84,7 @@ func (c *conn) noteRead(n int) {
 	c.lastRead = n
 	c.hot = c.hot || n == len(c.in.free())
 	c.in.w += n
-	c.s.stats.bytesIn.Add(uint64(n))
+	c.countInput(n)
 }
 
 // shrink releases buffer memory that is not needed while waiting for more input.

@@ -47,17 +47,17 @@ const (
 func (c *conn) Send(b []byte) { c.send(b, nil, 1, false) }
 
 // SendBatch implements session.BatchConn.
-func (c *conn) SendBatch(b []byte, n int, publish bool) { c.send(b, nil, uint64(n), publish) }
+func (c *conn) SendBatch(b []byte, n int, publish bool) { c.send(b, nil, uint32(n), publish) }
 
 // SendPublish implements session.Conn.
 func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload, 1, true) }
 
-func (c *conn) send(b, payload []byte, packets uint64, publish bool) {
+func (c *conn) send(b, payload []byte, packets uint32, publish bool) {
 	pool := &c.s.outPool
 	c.mu.Lock()
-	if c.closing || c.dead || c.writeFailed.Load() {
+	if !c.acceptsOutputLocked() {
 		c.mu.Unlock()
-		c.s.stats.dropped.Add(packets)
+		c.s.stats.dropped.Add(uint64(packets))
 		return
 	}
 	c.uncounted += packets
@@ -83,6 +83,8 @@ func (c *conn) send(b, payload []byte, packets uint64, publish bool) {
 		c.startWriter()
 	}
 }
+
+func (c *conn) acceptsOutputLocked() bool { return !c.closing && !c.dead && !c.writeFailed.Load() }
 
 // noteQueuedLocked accounts for a new packet of n bytes. It returns false if the
 // queue has exceeded its hard cap.
@@ -282,7 +284,8 @@ func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
 func (c *conn) completeWrite(n int, err error) bool {
 	c.s.stats.bytesOut.Add(uint64(n))
 	c.mu.Lock()
-	c.s.stats.packetsOut.Add(c.uncounted)
+	c.bytesOut += int64(n)
+	c.s.stats.packetsOut.Add(uint64(c.uncounted))
 	c.uncounted = 0
 	c.writing = 0
 	c.out.advance(&c.s.outPool, n)

@@ -53,6 +53,13 @@ type TimedConn interface {
 	ConnectTime() ConnectTime
 }
 
+// CountingConn is a Conn that counts its MQTT bytes. Only Client.Closed calls its method.
+type CountingConn interface {
+	// Bytes returns how much has been read and written. sent includes the output that is queued,
+	// but not the output that was discarded. open reports whether Send still accepts packets.
+	Bytes() (received, sent int64, open bool)
+}
+
 // Peer describes the other end of a connection.
 type Peer struct {
 	Addr     netip.AddrPort

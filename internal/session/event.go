@@ -21,6 +21,10 @@ type Event struct {
 	Present bool // Connected only: a session was resumed
 
 	Ending Ending // Disconnected only
+	// Totals is valid if HasTotals is set. That requires Options.EventWills, and a Disconnected
+	// event that was not stored in advance.
+	Totals    Totals
+	HasTotals bool
 
 	SlowDisk bool // see Manager.IsDiskSlow
 
@@ -30,6 +34,12 @@ type Event struct {
 	// Then, if not nil, must be called once the event has been passed to the store, or dropped by a
 	// node that keeps running. It may block on the store.
 	Then func()
+}
+
+// Totals is the traffic of one connection, as the broker sees it.
+type Totals struct {
+	Received, Sent           int64 // PUBLISH packets, as in State
+	ReceivedBytes, SentBytes int64 // in MQTT packets of all types
 }
 
 // EventKind is the type of an Event.

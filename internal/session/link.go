@@ -139,28 +139,42 @@ func (l *link) endLocked(code mqtt.ReasonCode, reason string) {
 	l.closeConnLocked(wasLive)
 }
 
-// closeConnLocked closes the connection. If notify is set, an MQTT 5 client is first sent a
-// DISCONNECT with the reason in l.ending, except as Leniency.CloseWithoutNotice describes.
+// closeConnLocked closes the connection. If notify is set, the client is first sent the result of
+// encodeDisconnectLocked.
 func (l *link) closeConnLocked(notify bool) {
-	if notify && l.version == mqtt.V5 {
-		d := mqtt.Disconnect{Code: l.ending.Code}
-		if l.wantsReasons {
-			d.Reason = l.ending.Reason
-		}
-		if other := l.env.opts.ServerReference; other != nil && d.Code == mqtt.ServerShuttingDown {
-			d.ServerReference = other()
-			if d.ServerReference != "" {
-				d.Code = mqtt.UseAnotherServer
-			}
-		}
-		// A node that was declared dead uses the code of a takeover, but the client has to return.
-		mayReturn := isTemporary(d.Code) || l.ending.Reason == declaredDead
-		if !mayReturn || !l.policy.lenient.CloseWithoutNotice {
-			l.sendPacketLocked(&d)
+	if notify {
+		if b := l.encodeDisconnectLocked(); b != nil {
+			l.sendEncodedLocked(b)
 		}
 	}
 	l.flushOutputLocked()
 	l.conn.Close()
+}
+
+// encodeDisconnectLocked returns a DISCONNECT with the reason in l.ending. It returns nil for an
+// MQTT 3 client, and in the cases that Leniency.CloseWithoutNotice describes.
+func (l *link) encodeDisconnectLocked() []byte {
+	if l.version != mqtt.V5 {
+		return nil
+	}
+
+	d := mqtt.Disconnect{Code: l.ending.Code}
+	if l.wantsReasons {
+		d.Reason = l.ending.Reason
+	}
+	if other := l.env.opts.ServerReference; other != nil && d.Code == mqtt.ServerShuttingDown {
+		d.ServerReference = other()
+		if d.ServerReference != "" {
+			d.Code = mqtt.UseAnotherServer
+		}
+	}
+
+	// A node that was declared dead uses the code of a takeover, but the client has to return.
+	mayReturn := isTemporary(d.Code) || l.ending.Reason == declaredDead
+	if mayReturn && l.policy.lenient.CloseWithoutNotice {
+		return nil
+	}
+	return l.encodeLocked(&d)
 }
 
 // packet is any packet that can be encoded.
@@ -171,12 +185,15 @@ type packet interface {
 // sendPacketLocked encodes p and queues it. If the packet exceeds the client's Maximum Packet Size,
 // it is sent without its reason string and user properties [MQTT-3.1.2-24]. If it still does not
 // fit, which happens only with an absurdly small limit, it is dropped.
-func (l *link) sendPacketLocked(p packet) {
+func (l *link) sendPacketLocked(p packet) { l.sendEncodedLocked(l.encodeLocked(p)) }
+
+// encodeLocked encodes p into l.scratch, and shortens it as sendPacketLocked describes.
+func (l *link) encodeLocked(p packet) []byte {
 	b := p.Append(l.scratch[:0], l.version)
 	if l.tooLarge(b) && dropReason(p) {
 		b = p.Append(l.scratch[:0], l.version)
 	}
-	l.sendEncodedLocked(b)
+	return b
 }
 
 // sendEncodedLocked queues a packet that was encoded into l.scratch.

@@ -35,6 +35,16 @@ type Body struct {
 	ReasonCode *int `json:"reasonCode,omitempty"`
 	// disconnect only; a description of at most 256 bytes
 	Reason string `json:"reason,omitempty"`
+
+	*Totals // disconnect only; nil after a crash
+}
+
+// Totals is session.Totals with the field names that the API uses for the same figures.
+type Totals struct {
+	Received      int64 `json:"received"`
+	Sent          int64 `json:"sent"`
+	ReceivedBytes int64 `json:"receivedBytes"`
+	SentBytes     int64 `json:"sentBytes"`
 }
 
 // body returns the JSON payload for e.
@@ -49,6 +59,9 @@ func body(e *session.Event, node string) []byte {
 	} else {
 		b.Event = "disconnect"
 		b.end(&e.Ending)
+	}
+	if e.HasTotals {
+		b.Totals = (*Totals)(&e.Totals)
 	}
 	out, _ := json.Marshal(b) // cannot fail for strings and numbers
 	return out

@@ -78,6 +78,7 @@ func TestBody(t *testing.T) {
 	l.Add(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V31, Ending: session.Ending{Reason: "gone"}})
 	l.Add(&session.Event{
 		Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V5, Ending: session.Ending{By: session.ByClient},
+		HasTotals: true, Totals: session.Totals{Received: 1, ReceivedBytes: 1 << 40, SentBytes: 4},
 	})
 	closed(t, l)
 	common := `"node":"n","remoteIp":"10.0.0.9","listener":"wss",`
@@ -89,7 +90,8 @@ func TestBody(t *testing.T) {
 		`{"event":"disconnect","clientId":"c 1",` + common +
 			`"protocol":3,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"network","reason":"gone"}`,
 		`{"event":"disconnect","clientId":"c 1",` + common +
-			`"protocol":5,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"client","reasonCode":0}`,
+			`"protocol":5,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"client","reasonCode":0,` +
+			`"received":1,"sent":0,"receivedBytes":1099511627776,"sentBytes":4}`,
 	} {
 		m := g.taken[i]
 		if string(m.Payload) != want {
