@@ -52,7 +52,8 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"HTTP.Dial": "node.Host", "HTTP.MaxCached": "memoryLimit",
 		"Auth.Functions.Authenticate": "Options.Functions", "Auth.Functions.Authorize": "Options.Functions",
 		"Auth.Functions.Validate": "Options.Functions",
-		"TLS.ClientCADir":         "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
+
+		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
 		"TLS.SkipClientCert": "listener.NAME.caForChainOnly", "Connections.MaxPacketIsDirective": "Options.Base",
 	}
 	for _, k := range Keys() {

@@ -38,7 +38,8 @@ func (in *receiver) validatePublish(p *mqtt.Publish, name, full string) error {
 		return in.failAuthzUnavailable(p, name, err)
 	}
 	in.env.stats.Rejected[RejectedInvalid].Add(1)
-	return in.refusePublish(p, invalidContent(invalidMessage, name, refusal))
+	e := &mqtt.Error{Code: mqtt.PayloadFormatInvalid, Reason: invalidMessage, LogFields: aboutInvalid(name, refusal)}
+	return in.refusePublish(p, e)
 }
 
 // needsNoValidation reports whether p will not be stored, whatever its content. If p repeats a QoS
@@ -63,7 +64,7 @@ func (in *receiver) validateWill(w *mqtt.Will) *mqtt.Error {
 	case err != nil:
 		return authzUnavailable(mqtt.ServerUnavailable, err)
 	case refusal != nil:
-		return invalidContent(invalidWill, name, refusal)
+		return &mqtt.Error{Code: mqtt.PayloadFormatInvalid, Reason: invalidWill, LogFields: aboutInvalid(name, refusal)}
 	}
 	return nil
 }
@@ -99,9 +100,7 @@ func (in *receiver) stopValidationLocked() {
 	}
 }
 
-func invalidContent(reason, name string, refusal error) *mqtt.Error {
-	return &mqtt.Error{
-		Code: mqtt.PayloadFormatInvalid, Reason: reason,
-		LogFields: []any{"topic", name, "err", refusal, "hint", "correct what the client sends, or the program's function Validate"},
-	}
+// aboutInvalid returns the log fields for a refusal.
+func aboutInvalid(name string, refusal error) []any {
+	return []any{"topic", name, "err", refusal, "hint", "correct what the client sends, or the program's function Validate"}
 }
