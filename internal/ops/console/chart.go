@@ -11,6 +11,7 @@ type chart struct {
 	Title string `json:"-"` // for screen readers
 
 	Times    []float64     `json:"times"` // Unix seconds, ascending
+	Span     float64       `json:"span"`  // the time axis covers at least this many seconds
 	Series   []chartSeries `json:"series"`
 	Unit     string        `json:"unit"`     // follows each value, as in "B/s"
 	FromZero bool          `json:"fromZero"` // the vertical axis includes 0

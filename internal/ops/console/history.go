@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -27,7 +28,7 @@ var trafficCharts = []historyChart{
 }
 
 // resourceCharts returns the charts for a result of Cluster.Series.
-func resourceCharts(s admin.Series, standalone bool) []*chart {
+func resourceCharts(s admin.Series, span time.Duration, standalone bool) []*chart {
 	var all []historyChart
 	// not every system reports these
 	if memory := s.Values["memory"]; len(memory) > 0 && slices.Max(memory) > 0 {
@@ -45,11 +46,12 @@ func resourceCharts(s admin.Series, standalone bool) []*chart {
 	if standalone {
 		last = historyChart{title: "Disk wait time", unit: "ms", scale: 1e3, lines: [][2]string{{"syncSeconds", "Wait"}}}
 	}
-	return chartsOf(s, append(all, last))
+	return chartsOf(s, span, append(all, last))
 }
 
-// chartsOf returns the wanted charts, or nil if there is nothing to draw yet.
-func chartsOf(s admin.Series, wanted []historyChart) (all []*chart) {
+// chartsOf returns the wanted charts, or nil if there is nothing to draw yet. They cover span even
+// if the node has less history, so that their time axis agrees with the heading.
+func chartsOf(s admin.Series, span time.Duration, wanted []historyChart) (all []*chart) {
 	if len(s.Times) < 2 {
 		return nil
 	}
@@ -59,7 +61,7 @@ func chartsOf(s admin.Series, wanted []historyChart) (all []*chart) {
 	}
 
 	for _, h := range wanted {
-		c := &chart{ID: "chart-" + h.lines[0][0], Title: h.title, Times: times, Unit: h.unit, FromZero: true}
+		c := &chart{ID: "chart-" + h.lines[0][0], Title: h.title, Times: times, Span: span.Seconds(), Unit: h.unit, FromZero: true}
 		for _, line := range h.lines {
 			values := make([]float64, len(times))
 			for i, v := range s.Values[line[0]] {

@@ -3,6 +3,7 @@ package console
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -13,7 +14,7 @@ func TestCharts(t *testing.T) {
 		"cpu": {0.5, 0.0123456}, "memory": {123_456_789, 45_678_901}, "lag": {123_456, 7}, "syncSeconds": {0, 0.0021},
 	}}
 	summaries := func(standalone bool) (all []string) {
-		for _, c := range append(resourceCharts(s, standalone), chartsOf(s, trafficCharts)...) {
+		for _, c := range append(resourceCharts(s, time.Hour, standalone), chartsOf(s, time.Hour, trafficCharts)...) {
 			all = append(all, c.Summary())
 		}
 		return all

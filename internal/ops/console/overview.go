@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -39,12 +40,13 @@ func (c *Console) overview(r *http.Request) (_ page, err error) {
 		return nil, err
 	}
 
+	span := either(p.Day, 24*time.Hour, time.Hour)
 	if !p.Resources {
-		p.Charts = chartsOf(cluster.Totals(p.Day, &p.Load), trafficCharts)
+		p.Charts = chartsOf(cluster.Totals(p.Day, &p.Load), span, trafficCharts)
 		return p, nil
 	}
 	series, err := cluster.Series(ctx, admin.ThisNode, p.Day)
-	p.Charts = resourceCharts(series, cluster.IsStandalone())
+	p.Charts = resourceCharts(series, span, cluster.IsStandalone())
 	return p, err
 }
 

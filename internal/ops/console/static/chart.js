@@ -5,6 +5,7 @@
 /**
  * @typedef {object} ChartData The type chart in chart.go.
  * @property {number[]} times Unix seconds, ascending.
+ * @property {number} span The time axis covers at least this many seconds. With 0, it fits the times.
  * @property {{label: string, values: number[]}[]} series
  * @property {string} unit
  * @property {boolean} fromZero
@@ -47,7 +48,14 @@
     const grid = { stroke: resolveColor(element, "--edge"), width: 1 };
     const axis = { stroke: resolveColor(element, "--faint"), font, grid, ticks: { show: false } };
     const inZone = (seconds) => new Date((seconds + data.zoneOffset + new Date(seconds * 1000).getTimezoneOffset() * 60) * 1000);
-    const around = (seconds = Date.now() / 1000) => [seconds - 2, seconds + 2];
+    const timeRange = ({ data: [times] }) => {
+      const last = times.at(-1) ?? Date.now() / 1000;
+      const first = Math.min(times[0] ?? last, last - data.span);
+      // uPlot would stretch a single instant to several years
+      return first < last ? [first, last] : [last - 2, last + 2];
+    };
+    // A line that is too short to see is shown as points.
+    const isTiny = ({ data: [times] }) => times.length < 3 || times.at(-1) - times[0] < data.span / 100;
     const stroke = (i) => resolveColor(element, lineColors[i % lineColors.length]);
     const isWhole = (plot) => plot.data.slice(1).every((values) => values.every(Number.isInteger));
     // Without a pointer on a chart, the legend shows the newest values.
@@ -58,13 +66,14 @@
     return {
       width: element.clientWidth,
       height: heightOf(element),
-      padding: [10, 28, 0, 0],
+      // A label may be centered on either end of the time axis. Without a span, it can show
+      // milliseconds, and needs more room.
+      padding: data.span ? [10, 28, 0, 0] : [10, 44, 0, 12],
       tzDate: inZone,
       // All charts of a page share their cursor.
       cursor: { y: false, drag: { x: false, y: false }, sync: { key: "page" } },
       scales: {
-        // uPlot would stretch a single instant to several years
-        x: { range: (plot) => (plot.data[0].at(-1) > plot.data[0][0] ? [plot.data[0][0], plot.data[0].at(-1)] : around(plot.data[0][0])) },
+        x: { range: timeRange },
         y: data.fromZero ? { range: (_, min, max) => uPlot.rangeNum(0, max || 1, 0.1, true) } : {},
       },
       axes: [
@@ -83,7 +92,7 @@
           stroke: stroke(i),
           fill: data.fromZero && i === 0 ? stroke(i).replace(")", ", 0.09)") : undefined,
           width: 1.8,
-          points: { show: (plot) => plot.data[0].length < 3 },
+          points: { show: isTiny },
           value: legend((value) => `${precise.format(value)} ${data.unit}`.trim()),
         })),
       ],
@@ -123,7 +132,7 @@
       /** @type {ChartData} */
       const data = JSON.parse(this.dataset.chart);
       const columns = [data.times, ...data.series.map((series) => series.values)];
-      const layout = JSON.stringify([darkScheme.matches, data.unit, data.zoneOffset, data.series.map((series) => series.label)]);
+      const layout = JSON.stringify([darkScheme.matches, data.unit, data.span, data.zoneOffset, data.series.map((series) => series.label)]);
       if (layout !== this.#layout) this.discardPlot();
       this.#layout = layout;
       this.#plot ??= new uPlot(optionsFor(this, data), columns, this);
