@@ -220,3 +220,14 @@ func TestCluster(t *testing.T) {
 		nodes[active].Start()
 	}
 }
+
+// Another node takes over a bridge to the broker itself. It starts only after the crash, because
+// the nodes have to use the same port, as they would on separate machines.
+func TestCopyingInCluster(t *testing.T) {
+	c := startCopier(t, broker.Options{Cluster: rocketmqtest.Shared(t), Timers: broker.Failover()})
+	c.follow()
+	c.checkCopiesSurvive(func() {
+		c.Kill()
+		c.startNode()
+	})
+}
