@@ -19,7 +19,7 @@ func TestSupersededMessagesAreRefused(t *testing.T) {
 		supersede func(*testStore)
 		want      string
 	}{
-		"one publisher":  {func(s *testStore) { s.producer.Supersede(originOf("c")) }, "first internal other recent later"},
+		"one publisher":  {func(s *testStore) { s.producer.Supersede(originOf("c"), "") }, "first internal other recent later"},
 		"all publishers": {func(s *testStore) { s.producer.SupersedeAll() }, "first internal recent later"},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
