@@ -26,8 +26,8 @@ var errStale = fmt.Errorf("%w: an earlier message to this topic failed, or the p
 var errMoved = fmt.Errorf("%w: %w", errStale, store.ErrTakenOver)
 
 const (
-	// A QoS 0 message is never resent, so it becomes stale only if it was delayed for this long, or if
-	// it would follow the will on the will's own topic.
+	// A QoS 0 message is never resent, so it becomes stale only if it was delayed for this long,
+	// or if it would follow the will on the will's own topic.
 	qos0Grace = time.Second
 	// maxCutoffs limits each of the two generations of cutoffs. Beyond it, the oldest cutoffs are
 	// forgotten early, and their messages are sent.
