@@ -61,11 +61,11 @@ func TestDiskFull(t *testing.T) {
 	testutil.Eventually(t, "a broker with a full disk refuses messages", func() bool { return send(t, b, nil).Code == serviceUnavailable })
 	testutil.Must(t, b.Kill())
 	b.DiskFull(false)
-	b.Property("java.security.manager", "none.such")
+	b.Property("java.system.class.loader", "none.such")
 	if err := b.Start(); err == nil || !strings.Contains(err.Error(), "none.such") || b.Running() {
 		t.Fatalf("Start with an invalid JVM property returned %v", err)
 	}
-	b.Property("java.security.manager", "")
+	b.Property("java.system.class.loader", "")
 	testutil.Must(t, b.Start())
 	mustSend(t, b, nil)
 }
