@@ -41,7 +41,7 @@ func TestFromAnotherModule(t *testing.T) {
 	// Without cgo, the build shares the cache of "make test", even under the race detector.
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Count(string(out), "--- PASS: Example") != 4 {
+	if err != nil || strings.Count(string(out), "--- PASS: Example") != 5 {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if want := "rocketmqtt version " + version.Source + "\n"; !strings.Contains(string(out), want) {
