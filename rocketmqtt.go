@@ -59,7 +59,7 @@ type Options struct {
 	// [ErrUnavailable] or a timeout, the message is neither stored nor acknowledged as accepted.
 	//
 	// Messages from [Broker.Publish], the HTTP API, this broker's bridges, imports and RocketMQ
-	// applications do not pass it, and neither do those of clients on other nodes.
+	// applications do not pass it, and neither do messages from clients on other nodes.
 	Validate func(ctx context.Context, c Client, m Incoming) error
 }
 
