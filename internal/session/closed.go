@@ -36,6 +36,7 @@ func (c *Client) Closed(reason string) {
 	c.unroute()
 	willAt, inGrace := c.willAtEnd()
 	c.settleWithdrawnWill()
+	c.in.awaitWillTopic() // without changeMu, which the checkpoint of all sessions needs
 	c.changeMu.Lock()
 	defer c.changeMu.Unlock()
 	if c.unresumed == nil {

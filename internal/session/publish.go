@@ -87,8 +87,8 @@ func (in *receiver) accept(p *mqtt.Publish, name string) {
 	if p.HasMessageExpiry {
 		m.Expires = in.env.now() + 1000*int64(p.MessageExpiry)
 	}
-	if m.Retain {
-		in.markBirth(m)
+	if in.will != nil && name == in.env.realTopic(in.will.Topic) {
+		in.markOnWillTopic(m)
 	}
 	if err := in.env.applyRetainQuota(m); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)

@@ -27,6 +27,9 @@ type receiver struct {
 	lastTopic string      // the last topic that passed checkTopic
 	batch     *inputBatch // nil between batches
 	bucket    rare[publishBucket]
+
+	// Only the reader goroutine sets this field; see store.Message.BeforeWill.
+	beforeWill *sync.WaitGroup
 }
 
 // receiverExtra is the state that few publishers need, and that lasts for the whole connection.

@@ -13,7 +13,10 @@
 // Package storetest contains the conformance suite that every implementation must pass.
 package store
 
-import "errors"
+import (
+	"errors"
+	"sync"
+)
 
 // Errors that callers can test for with errors.Is. Implementations wrap them.
 var (
@@ -135,6 +138,11 @@ type Message struct {
 	// connection. Like the will, it is accepted on a full disk and beyond its user's share, but
 	// only within a fair.Allowance. It must pass RoomToRetain, and the mark is not stored.
 	Birth bool
+
+	// BeforeWill is set if a client publishes to the topic of its connection's will. The end of the
+	// connection waits for this group. If a later write could overtake the message, as one from
+	// another node can, the store keeps the message in the group until it is stored or has failed.
+	BeforeWill *sync.WaitGroup
 }
 
 // IsClientWill reports whether m is the will of a client. Delayed messages and disconnect events

@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,7 +20,7 @@ func TestSupersededMessagesAreRefused(t *testing.T) {
 		supersede func(*testStore)
 		want      string
 	}{
-		"one publisher":  {func(s *testStore) { s.producer.Supersede(originOf("c"), "") }, "first internal other recent later"},
+		"one publisher":  {func(s *testStore) { s.producer.Supersede(originOf("c")) }, "first internal other recent later"},
 		"all publishers": {func(s *testStore) { s.producer.SupersedeAll() }, "first internal recent later"},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
@@ -92,5 +93,27 @@ func TestTimeoutFailsSuccessorsUntilItIsReported(t *testing.T) {
 
 		testutil.Must(t, s.appendAndWait(t, messageOf("c", "t/a", "resend", 1)).Err)
 		expectPayloads(t, f.Brokers[0], "qos0 topic client resend")
+	})
+}
+
+// A connection would never end if a message that reaches no outbox stayed in its group.
+func TestRefusedMessageDoesNotDelayTheWill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startStore(t, startSingleQueues(t, 1), Options{})
+		testutil.Must(t, s.Close())
+		for qos := range byte(3) {
+			m, refused := messageOf("c", "t/a", "late", qos), testkit.NewResults(t)
+			m.BeforeWill = new(sync.WaitGroup)
+			s.Append(m, refused, 0)
+			emptied := make(chan struct{})
+			go func() {
+				m.BeforeWill.Wait()
+				close(emptied)
+			}()
+			testutil.Receive(t, emptied)
+			if err := refused.Wait(1)[0].Err; !errors.Is(err, store.ErrClosed) {
+				t.Errorf("QoS %d: the message completed with %v", qos, err)
+			}
+		}
 	})
 }

@@ -189,7 +189,7 @@ func TestSuperseded(t *testing.T) {
 			here.change(detach("c", 1)).settled(w).mustSucceed(t)
 
 			var calls []string
-			here.c.opts.Superseded = func(client, _ string) { calls = append(calls, client) }
+			here.c.opts.Superseded = func(client string) { calls = append(calls, client) }
 			c.act(w, here, w.nodes[1])
 			w.settle()
 			if got := fmt.Sprint(calls); (got == "[c]") != c.want || len(calls) > 1 {
@@ -235,7 +235,7 @@ func TestNoCallbackAfterClose(t *testing.T) {
 	w.tick()
 
 	closed := make(chan error, 1)
-	n.c.opts.Superseded = func(_, _ string) { t.Error("Superseded was called") }
+	n.c.opts.Superseded = func(string) { t.Error("Superseded was called") }
 	n.c.opts.PeerStatus = func(uint64, uint64, []byte) {
 		go func() { closed <- n.c.Close() }()
 		for !n.c.isClosed() {

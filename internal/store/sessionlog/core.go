@@ -52,8 +52,7 @@ type Options struct {
 	PeerStatus func(process, seq uint64, status []byte)
 	// Superseded, if set, is called when another node has accepted a connection of a client or is
 	// publishing its will, whether or not this node owned the client ID.
-	// willTopic is the topic of the will that is being published, or "".
-	Superseded func(client, willTopic string)
+	Superseded func(client string)
 	// Shared is called when the state of a shared subscription group has changed; see store.Store.
 	Shared func(filter string)
 	// Now returns the current time, including a monotonic clock reading [time.Now].

@@ -102,8 +102,7 @@ func (w *writer) notifySuperseded(q int, rec *readRecord, ch *chain, e *effects)
 	isOwner := rec.after.owner == w.local[q].nodeID
 	isAnnounced := ch != nil && ch.role == roleConnecting && ch.request.done == nil
 	if !isOwner && !isAnnounced {
-		willTopic := rec.after.claimedWillTopic()
-		e.call(func() { w.opts.Superseded(rec.key, willTopic) })
+		e.call(func() { w.opts.Superseded(rec.key) })
 	}
 }
 

@@ -128,16 +128,6 @@ func (h *head) claimedBy(node uint64) bool {
 	return h != nil && slices.ContainsFunc(h.wills, func(w pendingWill) bool { return w.claimant == node })
 }
 
-// claimedWillTopic returns the topic of the newest will that a node has claimed, or "".
-func (h *head) claimedWillTopic() string {
-	for _, w := range slices.Backward(h.wills) {
-		if w.claimant != 0 {
-			return w.will.Topic
-		}
-	}
-	return ""
-}
-
 // hasDueWill reports whether the key has a pending will that must be published.
 func (h *head) hasDueWill() bool {
 	return h != nil && slices.ContainsFunc(h.wills, func(w pendingWill) bool { return !w.undecided })

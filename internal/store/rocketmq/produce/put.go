@@ -2,6 +2,7 @@ package produce
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -17,6 +18,7 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 	if m.QoS == 0 {
 		e.done, e.qos0 = nil, true
 	}
+	e.done = DelayWill(m, e.done)
 	if r != nil {
 		e.Sender = &recordedSend{record: r, done: e.done, token: token}
 	}
@@ -31,9 +33,36 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 	case err != nil:
 		ForgetRecord(r)
 		p.Refuse(m, done, token, err)
+		if m.BeforeWill != nil {
+			m.BeforeWill.Done()
+		}
 	case e.qos0 && done != nil:
 		done.Appended(token, store.Position{Offset: -1}, nil)
 	}
+}
+
+// DelayWill adds m to its group BeforeWill, if it has one, and returns the Completion that takes
+// the place of done. done may be nil.
+func DelayWill(m *store.Message, done store.Completion) store.Completion {
+	if m.BeforeWill == nil {
+		return done
+	}
+	m.BeforeWill.Add(1)
+	return beforeWill{m.BeforeWill, done}
+}
+
+// beforeWill removes a message from its group after it has notified the publisher.
+type beforeWill struct {
+	group *sync.WaitGroup
+	done  store.Completion
+}
+
+// Appended implements store.Completion.
+func (b beforeWill) Appended(token uint64, at store.Position, err error) {
+	if b.done != nil {
+		b.done.Appended(token, at, err)
+	}
+	b.group.Done()
 }
 
 // EncodeEntry returns a message encoded as a batch entry. If resend is true, it marks the message

@@ -26,8 +26,7 @@ var errStale = fmt.Errorf("%w: an earlier message to this topic failed, or the p
 var errMoved = fmt.Errorf("%w: %w", errStale, store.ErrTakenOver)
 
 const (
-	// A QoS 0 message is never resent, so it becomes stale only if it was delayed for this long,
-	// or if it would follow the will on the will's own topic.
+	// A QoS 0 message is never resent, so it becomes stale only if it was delayed for this long.
 	qos0Grace = time.Second
 	// maxCutoffs limits each of the two generations of cutoffs. Beyond it, the oldest cutoffs are
 	// forgotten early, and their messages are sent.
@@ -38,10 +37,9 @@ const (
 type stream struct {
 	origin uint64 // store.Message.Origin
 	topic  string
-	isWill bool // only in the key of a cutoff that a will has set
 }
 
-func (e *Item) stream() stream { return stream{origin: e.Origin, topic: e.Topic} }
+func (e *Item) stream() stream { return stream{e.Origin, e.Topic} }
 
 // willBeResent reports whether a client sends the message again if it gets no acknowledgment.
 func (e *Item) willBeResent() bool { return e.Origin != 0 && !e.qos0 }
@@ -52,7 +50,7 @@ type cutoffs struct {
 	used    atomic.Bool // lets outboxes skip the lock
 	mu      sync.RWMutex
 	before  [2]map[stream]time.Time // the second map is the older generation
-	all     time.Time               // applies to every stream, but stands for no will
+	all     time.Time               // applies to every stream
 	rotated time.Duration           // when the newer generation began; see Producer.Elapsed
 }
 
@@ -83,18 +81,13 @@ func (c *cutoffs) covers(s stream, accepted time.Time) bool {
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return (!s.isWill && accepted.Before(c.all)) || accepted.Before(c.before[0][s]) || accepted.Before(c.before[1][s])
+	return accepted.Before(c.all) || accepted.Before(c.before[0][s]) || accepted.Before(c.before[1][s])
 }
 
 // Supersede makes the pending messages of a publisher stale, because another node now acts for it.
-// willTopic is empty unless that node is publishing the publisher's will.
-func (p *Producer) Supersede(origin uint64, willTopic string) {
-	if p.PendingBytes() == 0 {
-		return
-	}
-	p.setCutoff(stream{origin: origin}, time.Now())
-	if willTopic != "" {
-		p.setCutoff(stream{origin: origin, topic: willTopic, isWill: true}, time.Now())
+func (p *Producer) Supersede(origin uint64) {
+	if p.PendingBytes() > 0 {
+		p.setCutoff(stream{origin: origin}, time.Now())
 	}
 }
 
@@ -117,11 +110,7 @@ func (p *Producer) cutAfter(failed []Item, before time.Time) {
 }
 
 func (p *Producer) isSuperseded(e *Item) bool {
-	if !p.cutoffs.covers(stream{origin: e.Origin}, e.Accepted) {
-		return false
-	}
-	ofWill := stream{origin: e.Origin, topic: e.Topic, isWill: true}
-	return !e.qos0 || time.Since(e.Accepted) > qos0Grace || p.cutoffs.covers(ofWill, e.Accepted)
+	return p.cutoffs.covers(stream{origin: e.Origin}, e.Accepted) && (!e.qos0 || time.Since(e.Accepted) > qos0Grace)
 }
 
 func (p *Producer) isStale(e *Item) bool {

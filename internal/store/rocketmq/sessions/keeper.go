@@ -126,7 +126,7 @@ func (k *Keeper) SaveBookmark(q store.Queue, bookmark []byte) {
 // AppendQoS2 sends a QoS 2 message of a persistent session. retain is nil unless the message is to
 // be retained.
 func (k *Keeper) AppendQoS2(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
-	k.intents.append(m, retain, done, token)
+	k.intents.append(m, retain, produce.DelayWill(m, done), token)
 }
 
 // SessionLog returns this node's view of the session log.

@@ -58,9 +58,9 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 }
 
 // supersede gives up the unfinished publishes of a client for which another node now acts.
-func (k *Keeper) supersede(client, willTopic string) {
+func (k *Keeper) supersede(client string) {
 	k.intents.forgetClient(client)
-	k.producer.Supersede(xxhash.Sum64String(client), willTopic) // store.Message.Origin
+	k.producer.Supersede(xxhash.Sum64String(client)) // store.Message.Origin
 }
 
 // takeIntents moves the pending intents of a session to k.intents.
