@@ -73,13 +73,15 @@ func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
 		return cs.At(q)
 	}
 	since := cs.findOldestSince(q, subs)
-	cs.List = append(cs.List, cursor.Cursor{Queue: q, Since: since})
+	cs.List = append(cs.List, cursor.Cursor{Queue: q, Since: since, Probing: true})
 
 	// The queues that share topics with q have to be read together with it. That includes those
 	// that are new as well, or a page from q would get ahead of their first messages.
 	for _, other := range cs.env.opts.Store.Spread(q) {
-		if cs.Find(other) == nil {
-			cs.List = append(cs.List, cursor.Cursor{Queue: other, Since: since})
+		if p := cs.Find(other); p == nil {
+			cs.List = append(cs.List, cursor.Cursor{Queue: other, Since: since, Probing: true})
+		} else if p.Live {
+			p.Probing = true
 		}
 	}
 	cs.fallBackWith(q)

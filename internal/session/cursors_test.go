@@ -49,6 +49,37 @@ func TestQueueDiscoveredAfterResume(t *testing.T) {
 	}
 }
 
+// The search for older messages in a new queue does not reorder the messages of a subscriber that
+// keeps up. Once that subscriber has a real backlog, QoS 0 messages no longer wait.
+func TestQoS0WaitsForTheFirstReadOfANewQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		useSeveralQueues(t)
+		l, late := withLateQueue("a")
+		s, stalling := withStalls(t)
+		b := newBroker(t, late, stalling)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		b.sleep("sub", "a", 1)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+
+		l.there.Store(true)
+		resume := s.stall("Read")
+		pub.send("a", "first", 1)
+		pub.send("a", "second", 0)
+		resume()
+		sub.accept(sub.wantPublish("a", "first", 1))
+		sub.wantPublish("a", "second", 0)
+
+		resume = s.stall("Read")
+		sub.full.Store(true)
+		pub.send("a", "backlog", 1)
+		sub.makeRoom()
+		pub.send("a", "overtakes", 0)
+		sub.wantPublish("a", "overtakes", 0)
+		resume()
+		sub.wantPublish("a", "backlog", 1)
+	})
+}
+
 // A resumed session gets new QoS 0 deliveries from any queue, but none that an earlier connection
 // was already past.
 func TestQoS0AfterResume(t *testing.T) {

@@ -17,7 +17,8 @@ import (
 //     of an MQTT 3 client. Or some of its copies wait for room; see copies.go.
 //   - The subscriber lags, so the older message waits in the log, while QoS 0 is delivered live.
 //     The backlog's topics are not known, so this applies to every QoS 0 message with the RETAIN
-//     flag. Other QoS 0 messages are not delayed.
+//     flag. Other QoS 0 messages are delayed only if the subscriber is keeping up, and its session
+//     is looking for older messages in a new queue.
 
 const (
 	maxHeldQoS0 = 4 << 20 // bytes of QoS 0 messages held for one client
@@ -185,7 +186,7 @@ func (o *ordering) writeLocked(rec *store.Record, d *delivery, id uint16) {
 // returns false if the message is to be sent now.
 func (o *ordering) holdLiveLocked(rec *store.Record, d *delivery, subs []*router.Subscription) bool {
 	follows := o.state.get().backlogTopics[rec.Topic] > 0
-	if !follows && (!rec.Retain || !o.hasBacklogLocked(rec.Queue, subs)) {
+	if !follows && !o.waitsForBacklogLocked(rec, subs) {
 		return false
 	}
 
@@ -243,11 +244,15 @@ func (o *ordering) holdForBacklogLocked(rec *store.Record, d *delivery, after in
 	return true
 }
 
-// hasBacklogLocked reports whether older messages for any of the given subscriptions may be waiting
-// in queue q.
-func (o *ordering) hasBacklogLocked(q store.Queue, subs []*router.Subscription) bool {
-	p := o.out.cursors.Find(q)
-	return p != nil && !p.Live && slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.QoS > 0 })
+// waitsForBacklogLocked reports whether older messages for any of the given subscriptions may be
+// waiting in the queue of the live QoS 0 message rec, and rec must not overtake them.
+func (o *ordering) waitsForBacklogLocked(rec *store.Record, subs []*router.Subscription) bool {
+	p := o.out.cursors.Find(rec.Queue)
+	if p == nil || p.Live {
+		return false
+	}
+	keepsUp := p.Probing && o.out.hasRoomLocked()
+	return (rec.Retain || keepsUp) && slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.QoS > 0 })
 }
 
 // sendHeldBeforeLocked sends the held QoS 0 messages that come before the given position. It

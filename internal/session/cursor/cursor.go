@@ -22,6 +22,9 @@ type Cursor struct {
 	// store
 	Live        bool
 	Unavailable bool // the last read found the queue unavailable
+	// Probing is set while the cursor catches up only because a queue has been discovered, which
+	// may contain older messages. It usually contains none.
+	Probing bool
 
 	// Pending is set before a Read, and stays set if the Read returns store.ErrPending. If it were
 	// only set after the Read, a call to store.Query.Ready could be missed.
@@ -261,7 +264,8 @@ func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 			if invariant.Enabled {
 				l.checkJoin(at)
 			}
-			l.At(at.Queue).Live = true // new messages wait for the lock that the caller holds
+			c := l.At(at.Queue)
+			c.Live, c.Probing = true, false // new messages wait for the lock that the caller holds
 		}
 	}
 }
