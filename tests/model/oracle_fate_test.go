@@ -110,7 +110,8 @@ func (o *oracle) fateOfWill(m *message) (f fate) {
 			break
 		}
 	}
-	if d.kicks.overlaps(span{c.ended.from, f.published.to}) { // may have ended the session
+	// A kick or a repair may have ended the session, and with it the delay.
+	if d.kicks.overlaps(span{c.ended.from, f.published.to}) || c.session.mayBeWithdrawn(f.published.from) {
 		f.published.from = c.earliestEnd()
 	}
 	f.rejected = f.rejected || f.published.to < f.published.from // [MQTT-3.1.3-9]
