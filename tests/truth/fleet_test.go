@@ -217,6 +217,9 @@ func (f *fleet) runHealthy() {
 	for i := range 5 { // the peak of clients lasts only for a moment
 		f.connect(fmt.Sprint("visitor-", i))
 	}
+	for _, d := range f.devices {
+		d.Ping() // the node counts a client just after its CONNACK
+	}
 	for i := range 5 {
 		f.disconnect(fmt.Sprint("visitor-", i))
 	}
