@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -39,21 +40,39 @@ func paceCollector(ctx context.Context) {
 	}
 	tick := syncutil.NewTicker(time.Second)
 	defer tick.Stop()
-	before, percent, lastRate := readHeapStats(), 100, uint64(0)
+	pace(ctx, tick.C)
+}
+
+// pace measures the allocation rate at each tick, once per second. It adjusts GOGC then, and after
+// each collection, because a storm can double the live heap between two ticks.
+func pace(ctx context.Context, ticks <-chan time.Time) {
+	collected := make(chan struct{}, 1)
+	wakeAfterCollection(collected)
+	allocated, percent := readHeapStats().allocated, 100
+	var rates [2]uint64 // of the last two seconds
+
 	for {
 		select {
 		case <-ctx.Done():
 			debug.SetGCPercent(100)
 			return
-		case <-tick.C:
+		case <-collected:
+			wakeAfterCollection(collected)
+		case <-ticks:
+			now := readHeapStats().allocated
+			rates, allocated = [2]uint64{rates[1], now - allocated}, now
 		}
-		now := readHeapStats()
-		rate := now.allocated - before.allocated
+
 		// A single busy second, such as that of a storm, is not worth a larger heap.
-		if next := gcPercent(now.live, min(rate, lastRate)); next != percent {
+		if next := gcPercent(readHeapStats().live, min(rates[0], rates[1])); next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}
-		before, lastRate = now, rate
 	}
+}
+
+// wakeAfterCollection signals c once, when a collection has freed an object made for that purpose.
+// A smaller object could share its memory with one that stays alive.
+func wakeAfterCollection(c chan<- struct{}) {
+	runtime.AddCleanup(new([32]byte), syncutil.Wake, c)
 }

@@ -1,8 +1,14 @@
 package main
 
 import (
+	"context"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
+	"sync"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -22,6 +28,24 @@ func TestGCPercent(t *testing.T) {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
+}
+
+func TestGOGCFollowsTheLiveHeapBetweenTicks(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	var pacer sync.WaitGroup
+	defer pacer.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	pacer.Go(func() { pace(ctx, nil) })
+
+	fleet := make([]byte, 48<<20)
+	testutil.Eventually(t, "GOGC is lowered", func() bool {
+		runtime.GC()
+		gogc := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		metrics.Read(gogc)
+		return gogc[0].Value.Uint64() < 100
+	})
+	runtime.KeepAlive(fleet)
 }
 
 func TestEnvironmentOverridesHeapLimit(t *testing.T) {
