@@ -52,19 +52,21 @@ func pace(ctx context.Context, ticks <-chan time.Time) {
 	var rates [2]uint64 // of the last two seconds
 
 	for {
+		var now heapStats
 		select {
 		case <-ctx.Done():
 			debug.SetGCPercent(100)
 			return
 		case <-collected:
 			wakeAfterCollection(collected)
+			now = readHeapStats()
 		case <-ticks:
-			now := readHeapStats().allocated
-			rates, allocated = [2]uint64{rates[1], now - allocated}, now
+			now = readHeapStats()
+			rates, allocated = [2]uint64{rates[1], now.allocated - allocated}, now.allocated
 		}
 
 		// A single busy second, such as that of a storm, is not worth a larger heap.
-		if next := gcPercent(readHeapStats().live, min(rates[0], rates[1])); next != percent {
+		if next := gcPercent(now.live, min(rates[0], rates[1])); next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}
