@@ -21,9 +21,10 @@ import (
 func TestSessionsOfReleases(t *testing.T) {
 	v1, v2, v3 := broker.Released(t, "48117b1"), broker.Released(t, "04ad1fd"), broker.Released(t, "f08bad05")
 	v4, v5, v6 := broker.Released(t, "51a2f37e"), broker.Released(t, "e3e72807"), broker.Released(t, "5fe25d37")
-	v7 := broker.Released(t, "dab92286")
+	v7, v8 := broker.Released(t, "dab92286"), broker.Released(t, "4e0bdac2")
 	for name, programs := range map[string][]string{
-		"0.1": {v1}, "0.2": {v2}, "0.3": {v3}, "0.3 not finalized": {v2, v3}, "0.4": {v4}, "0.5": {v5}, "0.6": {v6}, "0.7": {v7},
+		"0.1": {v1}, "0.2": {v2}, "0.3": {v3}, "0.3 not finalized": {v2, v3},
+		"0.4": {v4}, "0.5": {v5}, "0.6": {v6}, "0.7": {v7}, "0.8": {v8},
 	} {
 		for _, rewritten := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, ", rewritten ", rewritten), func(t *testing.T) {

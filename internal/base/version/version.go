@@ -6,7 +6,7 @@ import "runtime/debug"
 
 // Source is the version of this source tree. Between releases, it is the next release with the
 // suffix "-dev".
-const Source = "0.8.0-dev"
+const Source = "0.9.0-dev"
 
 const (
 	modulePath   = "github.com/rocketmqtt/rocketmqtt"
