@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
 
 const sameConfigurationHint = "run doctor with the same --conf, --data-dir and --set as the broker, and from the same directory"
@@ -72,14 +73,15 @@ func (n *localNode) examineNotices() (found []Finding) {
 
 func newLocalNode(cfg *config.Config) *localNode {
 	n := &localNode{cfg: cfg}
-	// These transports ignore HTTP_PROXY, and leave no idle connections behind.
-	n.exporter.Transport = &http.Transport{DisableKeepAlives: true}
-	n.socket.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	exporter := httpclient.NewDirectTransport(nil)
+	socket := httpclient.NewDirectTransport(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		if err := node.CheckSocket(cfg); err != nil {
 			return nil, err
 		}
 		return new(net.Dialer).DialContext(ctx, "unix", node.SocketPath(cfg))
-	}}
+	})
+	exporter.DisableKeepAlives, socket.DisableKeepAlives = true, true // leave no idle connections behind
+	n.exporter.Transport, n.socket.Transport = exporter, socket
 	return n
 }
 

@@ -56,7 +56,7 @@ func (c *connections) transport(limit int) *http.Transport {
 		c.current.CloseIdleConnections()
 	}
 	t := httpclient.NewTransport(limit)
-	t.MaxConnsPerHost, t.MaxResponseHeaderBytes, t.DisableCompression = limit, maxResponse, true
+	t.MaxConnsPerHost, t.DisableCompression = limit, true
 	t.TLSClientConfig = c.newTLSConfig()
 	if c.dial != nil {
 		t.DialContext = c.dial

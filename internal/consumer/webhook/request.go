@@ -23,7 +23,7 @@ const (
 	postTimeout = 30 * time.Second
 	// maxRetryAfter keeps one mistaken response from stopping a webhook for days.
 	maxRetryAfter = 10 * time.Minute
-	// maxResponse limits the headers of a response, and how much of its body is read.
+	// maxResponse limits how much of a response's body is read.
 	maxResponse = 64 << 10
 )
 

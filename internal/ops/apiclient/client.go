@@ -21,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
 
 const (
@@ -70,7 +71,7 @@ func Local(socket string) (c *Client) {
 		}
 		return nc, nil
 	}
-	return newClient(&url.URL{Scheme: "http", Host: "localhost"}, &http.Transport{DialContext: dial})
+	return newClient(&url.URL{Scheme: "http", Host: "localhost"}, httpclient.NewDirectTransport(dial))
 }
 
 // splitPassword matches a URL whose password has an unescaped /, ? or #. Such a URL can be valid,
@@ -88,7 +89,8 @@ func Remote(console, caFile, password string) (*Client, error) {
 	if _, set := base.User.Password(); !set && password != "" {
 		base.User = url.UserPassword(cmp.Or(base.User.Username(), defaultUser), password)
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport := httpclient.NewDirectTransport(nil)
+	transport.Proxy = http.ProxyFromEnvironment
 	if caFile != "" {
 		if base.Scheme != "https" {
 			return nil, errors.New("--cafile needs a --console URL that begins with https://")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -72,7 +73,8 @@ func dialWebSocket(ctx context.Context, dial func(context.Context, string, strin
 	if o.TLS != nil {
 		scheme = "wss"
 	}
-	transport := &http.Transport{TLSClientConfig: o.TLS, DialContext: dial}
+	transport := httpclient.NewDirectTransport(dial)
+	transport.TLSClientConfig = o.TLS
 	defer transport.CloseIdleConnections() // left by a failed upgrade
 	checkRedirect := func(next *http.Request, via []*http.Request) error {
 		const maxRedirects = 10

@@ -1,7 +1,8 @@
-// Package httpclient configures the HTTP connections that a running node keeps to other servers.
+// Package httpclient configures all outgoing HTTP connections.
 package httpclient
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"time"
@@ -14,15 +15,26 @@ const (
 	pingTimeout    = 5 * time.Second
 )
 
-// NewTransport returns a transport that keeps up to maxIdle idle connections to each host, and
-// replaces those that stop responding.
+// maxHeaderBytes limits the headers of a response. net/http would accept 10 MiB for each request in
+// flight, whereas common proxies pass at most 64 KiB.
+const maxHeaderBytes = 64 << 10
+
+// NewDirectTransport returns a transport that uses no proxy, and leaves timeouts to its requests.
+// dial may be nil.
+func NewDirectTransport(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *http.Transport {
+	return &http.Transport{DialContext: dial, MaxResponseHeaderBytes: maxHeaderBytes}
+}
+
+// NewTransport returns a transport for the connections that a running node keeps to other servers.
+// It keeps up to maxIdle idle connections to each host, and replaces those that stop responding.
 func NewTransport(maxIdle int) *http.Transport {
-	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleTimeout,
-		// A dial outlives the request that started it, so it needs its own timeout.
-		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
-		// A request's timeout closes an HTTP/1 connection, but only one stream of an HTTP/2
-		// connection. Without pings, later requests would keep going to a host that has vanished.
-		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingTimeout},
-	}
+	// A dial outlives the request that started it, so it needs its own timeout.
+	t := NewDirectTransport((&net.Dialer{Timeout: connectTimeout}).DialContext)
+	t.TLSHandshakeTimeout = connectTimeout
+	t.Proxy, t.MaxIdleConnsPerHost, t.IdleConnTimeout = http.ProxyFromEnvironment, maxIdle, idleTimeout
+
+	// A request's timeout closes an HTTP/1 connection, but only one stream of an HTTP/2
+	// connection. Without pings, later requests would keep going to a host that has vanished.
+	t.ForceAttemptHTTP2, t.HTTP2 = true, &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingTimeout}
+	return t
 }

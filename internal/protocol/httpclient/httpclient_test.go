@@ -2,13 +2,22 @@ package httpclient
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Requests that keep timing out on a silent HTTP/2 connection do not keep it in use.
@@ -39,4 +48,50 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 			t.Errorf("%d connections were opened, want 2", n)
 		}
 	})
+}
+
+func TestResponseHeadersAreLimited(t *testing.T) {
+	for _, isHTTP2 := range []bool{false, true} {
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			size, _ := strconv.Atoi(r.URL.RawQuery)
+			w.Header().Set("X-Filler", strings.Repeat("a", size))
+		}))
+		server.EnableHTTP2 = isHTTP2
+		server.StartTLS()
+		t.Cleanup(server.Close)
+
+		for _, transport := range []*http.Transport{NewTransport(1), NewDirectTransport(nil)} {
+			transport.TLSClientConfig = &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
+			client := http.Client{Transport: transport}
+			for size, isAccepted := range map[int]bool{60 << 10: true, 70 << 10: false} {
+				response, err := client.Get(server.URL + "?" + strconv.Itoa(size))
+				if err == nil {
+					_ = response.Body.Close()
+				}
+				if (err == nil) != isAccepted {
+					t.Errorf("a header of %d bytes, HTTP/2 %v: %v", size, isHTTP2, err)
+				}
+			}
+			transport.CloseIdleConnections()
+		}
+	}
+}
+
+// A transport from anywhere else would lack the limit.
+func TestNoOtherTransports(t *testing.T) {
+	other := regexp.MustCompile(`http\.Transport\{|new\(http\.Transport\)|http\.(DefaultClient|DefaultTransport|Get\(|Post\()`)
+	root := os.DirFS("../../..")
+	for _, dir := range []string{"cmd", "internal"} {
+		testutil.Must(t, fs.WalkDir(root, dir, func(name string, _ fs.DirEntry, err error) error {
+			isTest := strings.HasSuffix(name, "_test.go") || strings.Contains(name, "/testsupport/")
+			if err != nil || isTest || !strings.HasSuffix(name, ".go") || strings.Contains(name, "/httpclient/") {
+				return err
+			}
+			source, err := fs.ReadFile(root, name)
+			if found := other.Find(source); found != nil {
+				t.Errorf("%s has %s; get the transport from package httpclient", name, found)
+			}
+			return err
+		}))
+	}
 }
