@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
@@ -156,5 +155,5 @@ func (a Address) URL() string {
 	return a.Scheme + "://" + a.HostPort + a.Path
 }
 
-// String returns the address without its query, which may contain a secret.
-func (a Address) String() string { return redact.URL(a.URL()) }
+// String returns the address without its path and query, which may contain a secret.
+func (a Address) String() string { return strings.TrimSuffix(a.URL(), a.Path) }

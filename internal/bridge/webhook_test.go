@@ -112,7 +112,7 @@ func TestWebhookRequest(t *testing.T) {
 				t.Errorf("%s lacks %s", req.body, want)
 			}
 		}
-		if s := b.awaitState("connected"); s.Name != "webhook/app" || s.Sent != 1 || !strings.HasSuffix(s.Address, "/in") {
+		if s := b.awaitState("connected"); s.Name != "webhook/app" || s.Sent != 1 || s.Address+"/in?key=hush" != r.url {
 			t.Errorf("got %+v", s)
 		}
 	})

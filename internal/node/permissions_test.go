@@ -28,7 +28,7 @@ func TestExplainIncludesServerDecisions(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines, err := ExplainPermissions(c, "", "c", "ann", "a")
-	want := []string{"subscribe no, according to " + s.URL + "/acl", "publish   yes, according to " + s.URL + "/acl"}
+	want := []string{"subscribe no, according to " + s.URL, "publish   yes, according to " + s.URL}
 	if err != nil || len(lines) != 5 || !slices.Equal(lines[3:], want) {
 		t.Errorf("%v, %q", err, lines)
 	}

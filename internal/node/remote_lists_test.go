@@ -168,7 +168,10 @@ func TestBridgesKeepTheirSecretsOnTheirNode(t *testing.T) {
 		n.Connect("device").Publish("fleet/7/state", "hush-payload", 1)
 		time.Sleep(2 * time.Minute) // until the failure is a problem that the node announces
 
-		c.nodes[0].expectOutput("bridges", "hush-path", "hush-payload")
+		c.nodes[0].expectOutput("bridges", "!hush-path", "hush-payload")
+		for _, command := range []string{"settings", "status", "explain fleet/7/state", "explain --client $bridge/up"} {
+			c.nodes[0].expectOutput(command, "!hush-path")
+		}
 		n.expectOutput("bridges", `mqtt-0 \S+ +webhook/w +disconnected.*500.*only that node`)
 		n.expectOutput("clients", `webhook/w +disconnected`)
 		n.expectResponse("alice GET /bridges", "mqtt-0", "500", "that node's own console")

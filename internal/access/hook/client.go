@@ -120,7 +120,7 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 		if ctx.Err() == nil { // a canceled context means that the client disconnected
 			c.stats.Failed.Add(1)
 		}
-		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, err)
+		return Answer{}, fmt.Errorf("%s (%s): %w", redact.Origin(q.endpoint.base), q.endpoint.key, err)
 	}
 	[...]*atomic.Int64{Deny: &c.stats.Denied, Allow: &c.stats.Allowed, Ignore: &c.stats.Ignored}[a.Decision].Add(1)
 

@@ -113,10 +113,10 @@ func TestUnavailableServer(t *testing.T) {
 	gone := httptest.NewServer(http.NotFoundHandler())
 	gone.Close()
 	for _, url := range []string{slow, gone.URL} {
-		l := newLogin(t, Options{Login: Hook{URL: url + "/x?p=${password}", Timeout: 50 * time.Millisecond}})
+		l := newLogin(t, Options{Login: Hook{URL: url + "/s3cret?p=${password}", Timeout: 50 * time.Millisecond}})
 		who, result := l.Authenticate(connectAs("u", "s3cret"))
 		if text := fmt.Sprint(who.Err); result != auth.HookUnavailable || strings.Contains(text, "s3cret") ||
-			!strings.Contains(text, url+"/x: ") {
+			!strings.Contains(text, url+" (httpLoginUrl): ") {
 			t.Errorf("%v, %v", result, who.Err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 type endpoint struct {
 	key     string // that sets the URL
 	method  string
-	base    string // the URL without the query, because the query may contain a secret
+	base    string // the URL without the query
 	query   template
 	body    template
 	isJSON  bool

@@ -148,8 +148,7 @@ func (k *KeySet) refresh(ctx context.Context) error {
 	keys, err := k.fetch(ctx)
 	removed := err == nil && k.keys.Replace(keys)
 	if err != nil {
-		base := redact.URL(k.opts.URL)
-		err = fmt.Errorf("%s: %w", base, err)
+		err = fmt.Errorf("%s: %w", redact.Origin(k.opts.URL), err)
 	}
 	k.mu.Lock()
 	k.err, k.fetched = err, time.Now()
@@ -167,7 +166,7 @@ func (k *KeySet) refresh(ctx context.Context) error {
 func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, k.opts.URL, http.NoBody)
 	if err != nil {
-		return nil, err
+		return nil, redact.Error(err)
 	}
 	r.Close = true // close the connection, because the next request is minutes away
 	resp, err := fetch(k.http, r)

@@ -170,8 +170,8 @@ func TestKeySetExplainsFailures(t *testing.T) {
 	} {
 		testutil.Simulate(t, tt.cause, func(t *testing.T) {
 			var log testutil.LogBuffer
-			url := serve(t, tt.handler) + "/keys"
-			_, err := newKeySet(t, KeySetOptions{URL: url + "?key=s3cret", Log: log.Logger()}).Keys("a")
+			url := serve(t, tt.handler)
+			_, err := newKeySet(t, KeySetOptions{URL: url + "/s3cret?key=s3cret", Log: log.Logger()}).Keys("a")
 			synctest.Wait()
 			if err == nil || !log.HasLine(url+": ", tt.cause, tt.hint) || log.Count("s3cret") > 0 {
 				t.Errorf("%v, and the log has:\n%s", err, &log)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
@@ -64,7 +65,7 @@ func NewPermissions(o Options) (*Permissions, error) {
 }
 
 // Name implements auth.Authorizer.
-func (p *Permissions) Name() string { return p.publish.base }
+func (p *Permissions) Name() string { return redact.Origin(p.publish.base) }
 
 // ChecksDeliveries reports whether the server expects a request for each topic that a client
 // receives. In mosquitto, allowing a subscription does not allow the topics that it matches.

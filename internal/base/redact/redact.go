@@ -1,14 +1,12 @@
-// Package redact removes secrets from URLs before they are logged or shown. It has two policies:
-//
-//   - A node's own log and its operators see a URL without its query, which may contain a token.
-//     This file implements that policy.
-//   - Other nodes, and the strangers who receive a bundle, see only the scheme and the host,
-//     because the path of a webhook is often all that it takes to post there. See origin.go.
+// Package redact removes secrets from URLs before they are logged or shown. Only the scheme and the
+// host remain, because the user, the path and the query can each hold a token. The path of a
+// webhook is often all that it takes to post there.
 package redact
 
 import (
 	"errors"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -22,23 +20,31 @@ func URL(rawURL string) string {
 	return base
 }
 
-// ParsedURL returns u without its user, query and fragment.
-func ParsedURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
-
-// MaskQuery is like URL, but shows that there is a query. It is for a setting that has not been
-// validated, so it masks the whole URL if that may contain a password.
-func MaskQuery(rawURL string) string {
-	base, query, _ := strings.Cut(rawURL, "?")
-	hasPath := strings.Count(base, "/") > len("//")
-	switch {
-	case strings.Contains(base, "@"):
-		return Mask
-	case !hasPath && strings.Contains(query, "@"): // the password may contain the question mark
-		return Mask
-	case query == "":
-		return rawURL
+// Origin returns the scheme and the host of a URL in lowercase, or "" if the URL is invalid. Nodes
+// of different releases compare the result, so its format must not change.
+func Origin(rawURL string) string {
+	base, _, _ := strings.Cut(rawURL, "?") // a hook's query may contain placeholders that make it invalid
+	u, err := url.Parse(base)
+	if err != nil {
+		return ""
 	}
-	return base + "?" + Mask
+	return u.Scheme + "://" + strings.ToLower(u.Host)
+}
+
+// beforePath matches a text up to its first path, query or fragment.
+var beforePath = regexp.MustCompile(`^(://|[^/?#])*`)
+
+// MaskSetting is like Origin, but shows where it has removed something. It is for a setting that
+// has not been validated, and that may lack a scheme or list several addresses.
+func MaskSetting(value string) string {
+	origin := beforePath.FindString(value)
+	switch {
+	case strings.Contains(value, "@"): // a password may contain a slash, so no part is safe
+		return Mask
+	case value == origin, value == origin+"/":
+		return value
+	}
+	return origin + "/" + Mask
 }
 
 // Error removes the URL that net/http adds to the error of a request, along with any text that was

@@ -45,13 +45,13 @@ func (w *Config) TLSFiles() *certs.Files {
 	}
 }
 
-// Address returns the URL without its query, which may contain a secret, or why it is invalid.
+// Address returns the part of the URL that may be shown, or why the URL is invalid.
 func (w *Config) Address() (string, error) {
 	u, err := url.Parse(w.URL)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.User != nil {
 		return "", errors.New("want an http or https URL without a user; credentials belong in the headers")
 	}
-	return redact.ParsedURL(u), nil
+	return redact.Origin(w.URL), nil
 }
 
 // Describe implements consumer.Spec.

@@ -14,8 +14,8 @@ const (
 	minSecret = 6
 )
 
-// excerpt returns the beginning of an error response on one line. It masks the webhook's headers
-// and query, because error pages like to quote the request.
+// excerpt returns the beginning of an error response on one line. It masks the webhook's headers,
+// path and query, because error pages like to quote the request.
 func (w *Config) excerpt(body io.Reader) string {
 	b, _ := io.ReadAll(io.LimitReader(body, maxResponse)) // a part is better than nothing
 	text := string(b)
@@ -32,6 +32,9 @@ func (w *Config) secrets() (all []string) {
 		all = append(all, strings.Fields(strings.Join(values, " "))...)
 	}
 	if u, err := url.Parse(w.URL); err == nil {
+		for _, path := range []string{u.Path, u.EscapedPath()} {
+			all = append(append(all, path), strings.Split(path, "/")...)
+		}
 		for parameter := range strings.SplitSeq(u.RawQuery, "&") {
 			value := parameter[strings.IndexByte(parameter, '=')+1:]
 			decoded, _ := url.QueryUnescape(value)

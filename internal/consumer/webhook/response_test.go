@@ -19,3 +19,11 @@ func TestExcerpt(t *testing.T) {
 		}
 	}
 }
+
+func TestExcerptMasksThePath(t *testing.T) {
+	w := &Config{URL: "http://app/T0/hush%20hush"}
+	const body, want = "Cannot POST /T0/hush%20hush: no hook hush hush in T0", "Cannot POST ***: no hook *** in T0"
+	if got := w.excerpt(strings.NewReader(body)); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -17,7 +17,7 @@ type Bridge struct {
 	Since    time.Time `json:"since" doc:"When the state last changed."`
 	Error    string    `json:"error,omitempty" doc:"Why the bridge is disconnected or stopped."`
 	Response string    `json:"response,omitempty" doc:"The beginning of the error response from a webhook's server. It may quote a payload, so only operators get it, in the API and in the console."`
-	Address  string    `json:"address" doc:"The address of the current or last connection. Another node leaves out the path of a URL, which may be a secret."`
+	Address  string    `json:"address" doc:"The address of the current or last connection. It lacks the path and the query of a URL, which may be secret."`
 	ClientID string    `json:"clientId" doc:"The client ID on the remote broker."`
 	Session  string    `json:"session" doc:"The client ID of the local session, which holds the backlog."`
 	Topics   []string  `json:"topics" doc:"The topic rules."`

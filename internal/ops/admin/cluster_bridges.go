@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -25,18 +24,6 @@ func (a *Admin) reportBridges(ctx context.Context, _ struct{}) ([]Bridge, error)
 // withholdContent removes what must not leave the node. A response may quote a payload.
 func (b *Bridge) withholdContent() {
 	b.Response, b.ResponseWithheld = "", b.Response != ""
-	hide := pathHider([]Bridge{*b})
-	b.Address, b.Error = hide(b.Address), hide(b.Error)
-}
-
-// pathHider returns a function that removes the paths of the bridges' URLs from a text, because
-// many services put a token there.
-func pathHider(bridges []Bridge) func(string) string {
-	var addresses []string
-	for _, b := range bridges {
-		addresses = append(addresses, b.Address)
-	}
-	return redact.PathHider(addresses)
 }
 
 // IsStandby reports whether the entry is from a node that leaves the bridge to another one.

@@ -24,19 +24,13 @@ var (
 	opEvidence = remote[explainRequest, evidence]{
 		name: "explain.evidence", right: operator.View,
 		run: func(a *Admin, _ context.Context, in explainRequest) (evidence, error) {
-			own := a.newExplainer(in).collectEvidence()
-			own.Findings.rewrite(pathHider(a.localBridges()))
-			return own, nil
+			return a.newExplainer(in).collectEvidence(), nil
 		},
 	}
 	opExplain = remote[explainRequest, Explanation]{
 		name: "explain", right: operator.View,
-		run: func(a *Admin, ctx context.Context, in explainRequest) (Explanation, error) {
-			out := a.newExplainer(in).run()
-			if operator.CallerOf(ctx).Via != "" {
-				out.rewrite(pathHider(a.localBridges()))
-			}
-			return *out, nil
+		run: func(a *Admin, _ context.Context, in explainRequest) (Explanation, error) {
+			return *a.newExplainer(in).run(), nil
 		},
 	}
 )
@@ -118,12 +112,4 @@ func (q explainRequest) withEvidence(answers []answer[evidence], checker int) ex
 		}
 	}
 	return q
-}
-
-// rewrite changes every text of the explanation.
-func (x *Explanation) rewrite(change func(string) string) {
-	x.Cause, x.Remedy, x.Unknown = change(x.Cause), change(x.Remedy), change(x.Unknown)
-	for i := range x.Steps {
-		x.Steps[i].Text = change(x.Steps[i].Text)
-	}
 }

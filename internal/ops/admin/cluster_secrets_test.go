@@ -39,11 +39,3 @@ func TestAnnouncedURLs(t *testing.T) {
 		}
 	}
 }
-
-func TestPathsOfBridgesAreHidden(t *testing.T) {
-	hide := pathHider([]Bridge{{Address: "https://a/x"}, {Address: "https://a/x/y"}, {Address: "wss://b:1/"}, {Address: "c:1883"}})
-	const want = "https://a/..., a/...: EOF, wss://b:1/ c:1883 https://d/z"
-	if got := hide("https://a/x/y, a/x: EOF, wss://b:1/ c:1883 https://d/z"); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}

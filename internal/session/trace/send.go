@@ -66,13 +66,13 @@ func (s *Exporter) send(ctx context.Context, batch []span) error {
 	req.URL.RawQuery = s.query
 	res, err := s.client.Do(req)
 	if err != nil {
-		return &temporaryError{error: fmt.Errorf("%s: %w", s.url, redact.Error(err))}
+		return &temporaryError{error: fmt.Errorf("%s: %w", redact.Origin(s.url), redact.Error(err))}
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode/100 == 2 {
 		return s.checkPartialSuccess(res.Body)
 	}
-	err = fmt.Errorf("%s responded with %s", s.url, res.Status)
+	err = fmt.Errorf("%s responded with %s", redact.Origin(s.url), res.Status)
 	switch res.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return &temporaryError{err, retryAfter(res.Header.Get("Retry-After"))}
@@ -91,7 +91,7 @@ func (s *Exporter) checkPartialSuccess(body io.Reader) error {
 	}
 	_ = json.NewDecoder(io.LimitReader(body, 1<<16)).Decode(&response) // the body may be empty
 	if p := response.PartialSuccess; p.RejectedSpans != "" && p.RejectedSpans != "0" {
-		return fmt.Errorf("%s rejected %.20s of them: %.200q", s.url, p.RejectedSpans, p.ErrorMessage)
+		return fmt.Errorf("%s rejected %.20s of them: %.200q", redact.Origin(s.url), p.RejectedSpans, p.ErrorMessage)
 	}
 	return nil
 }

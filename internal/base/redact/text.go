@@ -1,22 +1,10 @@
 package redact
 
 import (
-	"cmp"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 )
-
-// Origin returns the scheme and the host of a URL in lowercase, or "" if the URL is invalid. Nodes
-// of different releases compare the result, so its format must not change.
-func Origin(rawURL string) string {
-	u, err := url.Parse(URL(rawURL))
-	if err != nil {
-		return ""
-	}
-	return u.Scheme + "://" + strings.ToLower(u.Host)
-}
 
 // KeepOrigins shortens each URL in text to its scheme and host.
 func KeepOrigins(text string) string {
@@ -54,19 +42,4 @@ func replaceURLs(text string, replaceRest func(rest string) string) string {
 		}
 		return scheme + host + replaceRest(rest)
 	})
-}
-
-// PathHider returns a function that replaces the paths of the given URLs in a text with "/...".
-// Unlike KeepOrigins, it also finds them without their scheme, and leaves other URLs unchanged.
-func PathHider(urls []string) func(text string) string {
-	// The longest comes first, because one URL may begin with another.
-	longestFirst := func(a, b string) int { return cmp.Compare(len(b), len(a)) }
-	var pairs []string
-	for _, rawURL := range slices.SortedFunc(slices.Values(urls), longestFirst) {
-		_, rest, _ := strings.Cut(rawURL, "://")
-		if host, path, _ := strings.Cut(rest, "/"); path != "" {
-			pairs = append(pairs, rawURL, strings.TrimSuffix(rawURL, path)+"...", rest, host+"/...")
-		}
-	}
-	return strings.NewReplacer(pairs...).Replace
 }
