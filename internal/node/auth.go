@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -169,11 +168,7 @@ func (l *authenticators) sharedMethod(name string, c *config.Config, log *slog.L
 }
 
 func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
-	t := &auth.Token{InUsername: c.JWT.In == config.TokenInUsername, UserClaim: c.JWT.UserClaim}
-	for _, pair := range c.JWT.Claims {
-		name, value, _ := strings.Cut(pair, "=")
-		t.Claims = append(t.Claims, auth.Claim{Name: name, Value: value})
-	}
+	t := &auth.Token{InUsername: c.JWT.In == config.TokenInUsername, UserClaim: c.JWT.UserClaim, Claims: auth.ParseClaims(c.JWT.Claims)}
 	for _, f := range []struct {
 		path string
 		read func(*config.Config) (*auth.Keys, error)

@@ -53,6 +53,9 @@ func TestProviderClaims(t *testing.T) {
 		}
 		name, value, _ := strings.Cut(tt.required, "=")
 		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: tt.userClaim, Claims: []Claim{{name, value}}}
+		if audience, _ := claims.GetAudience(); audience != nil {
+			login.Claims = append(login.Claims, Claim{"aud", audience[0]})
+		}
 		who, result := login.Authenticate(&Request{Password: []byte(sign(t, jwt.SigningMethodHS256, secret, claims, nil))})
 		if who.Principal != tt.wantUser || (result == Allowed) != (tt.wantUser != "") {
 			t.Errorf("%s: %v, %+v", tt.required, result, who)
@@ -227,4 +230,28 @@ func FuzzParseKeys(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestTokenMustBeMeantForThisBroker(t *testing.T) {
+	secret := []byte("0123456789abcdef0123456789abcdef")
+	for _, tt := range []struct {
+		audience any
+		required string
+		want     Result
+	}{
+		{nil, "", Allowed},
+		{"wiki", "", BadToken},
+		{[]string{"wiki", "mqtt"}, "iss=plant", BadToken},
+		{"", "", BadToken},
+		{"wiki", "aud=${clientid}", BadToken}, // the client chooses its ID
+		{"mqtt/wiki", "aud=mqtt/${clientid}", Allowed},
+		{[]string{"wiki", "mqtt"}, "aud=mqtt", Allowed},
+	} {
+		claims := jwt.MapClaims{"sub": "bob", "iss": "plant", "aud": tt.audience, "exp": in(time.Hour)}
+		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: "sub", Claims: ParseClaims(strings.Fields(tt.required))}
+		who, result := login.Authenticate(&Request{ClientID: "wiki", Password: []byte(sign(t, jwt.SigningMethodHS256, secret, claims, nil))})
+		if result != tt.want || (result == BadToken && !strings.Contains(who.Err.Error(), "to jwtClaims")) {
+			t.Errorf("%+v: %v, %v", tt, result, who.Err)
+		}
+	}
 }

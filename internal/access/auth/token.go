@@ -24,6 +24,18 @@ type Token struct {
 // the CONNECT.
 type Claim struct{ Name, Value string }
 
+// ParseClaims parses name=value pairs.
+func ParseClaims(pairs []string) (all []Claim) {
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		all = append(all, Claim{Name: name, Value: value})
+	}
+	return all
+}
+
+// IsFixed is false if the client can choose the value, and thereby match a token for any service.
+func (c Claim) IsFixed() bool { return !strings.HasPrefix(c.Value, "${") }
+
 // leeway is the tolerated clock skew.
 const leeway = 30 * time.Second
 
@@ -59,7 +71,8 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 		}
 		return Identity{Err: err}, BadToken
 	}
-	if err := errors.Join(checkType(token, claims), checkKeyIssuer(k, claims), checkConfirmation(r, claims)); err != nil {
+	err = errors.Join(checkType(token, claims), checkKeyIssuer(k, claims), checkConfirmation(r, claims), t.checkAudience(claims))
+	if err != nil {
 		return Identity{Err: err}, BadToken
 	}
 	who, err := t.identify(r, claims)
@@ -68,6 +81,16 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	}
 	who.StillValid = func() bool { return !k.removed.Load() }
 	return who, Allowed
+}
+
+// checkAudience rejects a token that names its recipients if the broker has no such name
+// [RFC 7519, 4.1.3]. Otherwise identify compares the names.
+func (t *Token) checkAudience(claims jwt.MapClaims) error {
+	isPinned := slices.ContainsFunc(t.Claims, func(c Claim) bool { return c.Name == "aud" && c.IsFixed() })
+	if claims["aud"] == nil || isPinned {
+		return nil
+	}
+	return fmt.Errorf("the token is meant for %.100q: if that is this broker, add aud=THAT-NAME to jwtClaims", fmt.Sprint(claims["aud"]))
 }
 
 var errNoKeys = errors.New("the token keys are unavailable")

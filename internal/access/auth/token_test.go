@@ -154,7 +154,7 @@ func TestToken(t *testing.T) {
 		}
 	}
 
-	login.InUsername, login.Claims = true, nil
+	login.InUsername, login.Claims = true, login.Claims[:1]
 	if who, result := login.Authenticate(&Request{HasUsername: true, Username: sign(t, hs, s.hmac, good(), nil)}); result != Allowed ||
 		who.Principal != "alice" {
 		t.Errorf("token in the user name: %v, %+v", result, who)
