@@ -39,13 +39,17 @@ func TestCheckNamesWhatAnEditorDid(t *testing.T) {
 		{"jwtKeyFile", "\ufeff" + cert + cert, 0, "file:1: the PEM block cannot be read: the line begins with an invisible"},
 		{"listener.t.caFile", cert + withLoneCR(cert), 0, "a lone carriage return"},
 		{"listener.t.crlFile", fromPowerShell(crl), 0, "crlFile"},
-		{"listener.t.crlFile", crl + "\ufeff" + crl, 0, "byte order mark"},
+		{"listener.t.crlFile", crl + "\ufeff" + crl, exitUsage, "byte order mark"},
 	} {
-		args := []string{"check"}
-		for _, setting := range []string{"port=8884", "certFile=" + certFile, "keyFile=" + keyFile, "caFile=" + certFile} {
-			args = append(args, "--set", "listener.t."+setting)
+		settings := []string{"port=8884", "certFile=" + certFile, "keyFile=" + keyFile, "caFile=" + certFile}
+		for i := range settings {
+			settings[i] = "listener.t." + settings[i]
 		}
-		out, err := rocketmqtt(t, append(args, "--set", c.key+"="+certtest.Write(t, dir, "file", c.text))...).CombinedOutput()
+		args := []string{"check"}
+		for _, setting := range testutil.LastSettings(append(settings, c.key+"="+certtest.Write(t, dir, "file", c.text))) {
+			args = append(args, "--set", setting)
+		}
+		out, err := rocketmqtt(t, args...).CombinedOutput()
 		if code := exitCode(t, err); code != c.code || !strings.Contains(string(out), c.says) {
 			t.Errorf("%s: want status %d and %q, got %d and\n%s", c.key, c.code, c.says, code, out)
 		}

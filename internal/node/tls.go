@@ -41,7 +41,7 @@ func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*
 		return nil, err
 	}
 	if path := listener.TLS.CRLFile; path != "" { // the path only changes with a restart
-		revoked := id.crlLoader(path, l.readerOf(path, crlFiles), log)
+		revoked := id.crlLoader(path, l.readerOf(path, crlFiles))
 		if err := l.files.Add(revoked, func() []string { return append([]string{path}, id.caPaths()...) }); err != nil {
 			return nil, err
 		}
@@ -50,25 +50,15 @@ func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*
 	return id, l.files.Add(own, func() []string { return append([]string{id.files.TLS.CertFile, id.files.TLS.KeyFile}, id.caPaths()...) })
 }
 
-// crlLoader loads the revocation lists at path. A damaged PEM block is only reported, because
-// refusing the file would also hold back the new revocations in its other blocks.
-func (id *identity) crlLoader(path string, read func() ([]byte, error), log *slog.Logger) filewatch.Load {
-	running := false // at startup, the validation has reported the block
-	return func() (apply func(), err error) {
+// crlLoader loads the revocation lists at path.
+func (id *identity) crlLoader(path string, read func() ([]byte, error)) filewatch.Load {
+	return loader(func() (*auth.Revoked, error) {
 		b, err := read()
 		if err != nil {
 			return nil, err
 		}
-		revoked, err := loadCRLs(path, b, id.files)
-		damage := checkCRLBlocks(path, b)
-		return func() {
-			id.trust.SetRevoked(revoked)
-			if running && damage != nil {
-				logSuspectLines(log, []string{damage.Error()})
-			}
-			running = true
-		}, err
-	}
+		return loadCRLs(path, b, id.files)
+	}, id.trust.SetRevoked)
 }
 
 func (id *identity) caPaths() []string { return tlsFiles(id.files).CAPaths() }

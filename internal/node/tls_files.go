@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -85,21 +86,17 @@ func loadClientCAs(l *config.Listener) ([]*x509.Certificate, error) {
 	return cas, asKeyError(err)
 }
 
-// decodeCRLs returns the contents of a CRL file in DER, or as PEM in UTF-8.
+// decodeCRLs returns the contents of a CRL file in DER, or as PEM in UTF-8. A damaged block is an
+// error, because skipping it would admit the certificates that it revokes.
 func decodeCRLs(path string, b []byte) ([]byte, error) {
 	if certs.IsDER(b) {
 		return b, nil
 	}
-	return certs.DecodePEM(path, b)
-}
-
-// checkCRLBlocks describes the first block of a CRL file that loadCRLs skips silently.
-func checkCRLBlocks(path string, b []byte) error {
-	text, err := decodeCRLs(path, b)
+	text, err := certs.DecodePEM(path, b)
 	if err != nil {
-		return nil // loadCRLs reports it
+		return nil, err
 	}
-	return certs.CheckBlocks(path, text)
+	return text, cmp.Or(certs.CheckBlocks(path, text), certs.CheckRemains(path, text))
 }
 
 // loadCRLs parses the contents of a CRL file, which must be signed by the listener's client CAs.

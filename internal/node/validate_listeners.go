@@ -106,7 +106,6 @@ func (v *validator) checkCRLs(key, path string, l *config.Listener) {
 	if !ok {
 		return
 	}
-	v.warnOf(key, checkCRLBlocks(path, b))
 	if crls, err := loadCRLs(path, b, l); v.check(key, err) && crls.Expired(time.Now()) {
 		v.warn(key, "a CRL in %s has expired: fetch a new one; its revocations still apply", path)
 	}

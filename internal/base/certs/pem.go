@@ -54,6 +54,23 @@ func CheckBlocks(path string, text []byte) error {
 	return nil
 }
 
+// CheckRemains returns an error if text has the remains of a block that CheckBlocks cannot see,
+// because its BEGIN line is lost or cut off, or because it was appended in DER.
+func CheckRemains(path string, text []byte) error {
+	const objectIdentifierTag = 0x06 // occurs in any DER structure, and in no text
+	isInBlock, number := false, 0
+	for line := range bytes.Lines(text) {
+		number++
+		begins, ends := bytes.HasPrefix(line, []byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
+		isCutOff := bytes.HasPrefix([]byte("-----BEGIN "), line)
+		if (ends && !isInBlock) || isCutOff || bytes.IndexByte(line, objectIdentifierTag) >= 0 {
+			return fmt.Errorf("%s:%d: this is not part of a complete PEM block: copy the file again, with every block in PEM", path, number)
+		}
+		isInBlock = begins || (isInBlock && !ends)
+	}
+	return nil
+}
+
 // isAtLineStart reports whether the next block, which is at the given offset, leaves the END line
 // of the previous one alone.
 func isAtLineStart(text []byte, offset int) bool {
