@@ -9,7 +9,8 @@ COPY --chown=65532:65532 data /data
 COPY linux_${TARGETARCH}/LICENSES linux_${TARGETARCH}/rocketmqtt /
 # Configure authentication when you run the container. Metrics and health checks have no
 # authentication, so publish port 9090 only to your monitoring systems.
-ENV ROCKETMQTT_BIND_ADDRESS=* ROCKETMQTT_EXPORTER_ADDRESS=* ROCKETMQTT_DATA_DIR=/data
+# These values rank below your files, variables and flags.
+ENV ROCKETMQTT_IMAGE_BIND_ADDRESS=* ROCKETMQTT_IMAGE_EXPORTER_ADDRESS=* ROCKETMQTT_IMAGE_CONSOLE_ADDRESS=* ROCKETMQTT_IMAGE_DATA_DIR=/data
 USER 65532:65532
 WORKDIR /data
 VOLUME /data

@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,76 +19,36 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A password file beside a mosquitto.conf that admits everyone is reported everywhere, without a
-// change of access, health or exit status. The printed remedy secures the broker.
-func TestBypassedLoginIsReportedUntilItsRemedyIsApplied(t *testing.T) {
+// A password file beside a mosquitto.conf that admits everyone is refused, and the printed remedy
+// secures the broker.
+func TestBypassedLoginIsRefusedUntilItsRemedyIsApplied(t *testing.T) {
 	t.Parallel()
-	const report = "passwordFile (--set) has no effect because listener."
-	dir, port, console := t.TempDir(), porttest.Port(t), porttest.Port(t)
-	conf := writeMosquittoConf(t, dir, "user root", "persistence true", "persistence_location "+dir, "listener "+port+" 127.0.0.1",
-		"allow_anonymous true")
-	flags := []string{"-c", conf, "--set", "passwordFile=" + passwordFileWith(t, "admin"), "--set", "consolePort=" + console}
+	dir, port := t.TempDir(), porttest.Port(t)
+	conf := writeMosquittoConf(t, dir, "user root", "listener "+port+" 127.0.0.1", "allow_anonymous true")
+	flags := []string{"-c", conf, "--set", "passwordFile=" + passwordFileWith(t, "admin")}
 
-	examine := func(isSecured bool) (log string) {
-		log, stop := serveUntilReady(t, rocketmqtt(t, flags...))
-		defer stop(syscall.SIGTERM)
-		shown := map[string]string{"the log": log}
-		for _, command := range []string{"check", "doctor", "status", "status --json"} {
-			code, stdout, stderr := run(t, slices.Concat(strings.Fields(command), flags)...)
-			if code != exitOK {
-				t.Errorf("%s exits with status %d:\n%s%s", command, code, stdout, stderr)
-			}
-			shown[command] = stdout
+	var remedy []string
+	for _, command := range []string{"serve", "serve --test-config", "check"} {
+		code, _, stderr := run(t, slices.Concat(strings.Fields(command), flags)...)
+		remedy = regexp.MustCompile(`passwordFile \(--set\) has no effect .*mosquitto.conf:3\); use (.*)`).FindStringSubmatch(stderr)
+		if code != exitUsage || remedy == nil {
+			t.Fatalf("%s exits with status %d:\n%s", command, code, stderr)
 		}
-		_, shown["doctor without --set"], _ = run(t, "doctor", "-c", conf)
-		if strings.Count(shown["doctor"], report) > 1 {
-			t.Errorf("doctor repeats itself:\n%s", shown["doctor"])
-		}
-		for _, page := range []string{"/", "/settings"} {
-			shown["the console's "+page] = fetchPage(t, "http://127.0.0.1:"+console+page)
-		}
-		for place, text := range shown {
-			if strings.Contains(text, report) == isSecured || (isSecured && strings.Contains(text, "no effect because")) {
-				t.Errorf("secured: %t, but %s shows:\n%s", isSecured, place, text)
-			}
-		}
-
-		conn, _, err := mqtttest.Open("127.0.0.1:"+port, mqtttest.Hello("guest", withPassword("admin", "wrong")))
-		if err == nil {
-			testutil.Must(t, conn.Close())
-		}
-		if isSecured != mqtttest.IsRefused(err, mqtt.BadUserNameOrPassword) || (!isSecured && err != nil) {
-			t.Errorf("secured: %t, but a wrong password yields %v", isSecured, err)
-		}
-		mqtttest.Connect(t, "127.0.0.1:"+port, mqtttest.Hello("owner", withPassword("admin", "leaked")))
-		return log
 	}
 
-	remedy := regexp.MustCompile(`; use ([^"]*)"`).FindStringSubmatch(examine(false))
-	if remedy == nil {
-		t.Fatal("the log has no remedy")
+	_, stop := serveUntilReady(t, rocketmqtt(t, append(flags, strings.Fields(remedy[1])...)...))
+	defer stop(syscall.SIGTERM)
+	_, _, err := mqtttest.Open("127.0.0.1:"+port, mqtttest.Hello("guest", withPassword("admin", "wrong")))
+	if !mqtttest.IsRefused(err, mqtt.BadUserNameOrPassword) {
+		t.Errorf("a wrong password yields %v", err)
 	}
-	flags = append(flags, strings.Fields(remedy[1])...)
-	examine(true)
+	mqtttest.Connect(t, "127.0.0.1:"+port, mqtttest.Hello("owner", withPassword("admin", "leaked")))
 }
 
-func fetchPage(t *testing.T, url string) string {
-	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	testutil.Must(t, err)
-	request.Close = true
-	response, err := http.DefaultClient.Do(request)
-	testutil.Must(t, err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	testutil.Must(t, err)
-	return string(body)
-}
-
-// A reload logs a new report once, and status follows the file.
+// A reload logs a new warning once. If a restriction has no effect, the broker keeps running, and
+// status shows a problem until the file is corrected.
 func TestReloadReportsSettingWithoutEffect(t *testing.T) {
 	t.Parallel()
-	const report = "jwtClaims ("
 	conf := t.TempDir()
 	settings := "mqttPort=0\nmqttWsPort=off\nconsolePort=off\nexporterPort=off\ndataDir=${confDir}/data\n"
 	write := func(text string) {
@@ -104,19 +63,22 @@ func TestReloadReportsSettingWithoutEffect(t *testing.T) {
 	waitFor(t, lines, "msg=ready")
 
 	for _, step := range []struct {
-		line            string
-		isLogged, shows bool
-	}{{"jwtClaims=aud=a", true, true}, {"jwtClaims=aud=a", false, true}, {"", false, false}} {
+		line                 string
+		isLogged, isRejected bool
+	}{{"quicPort=1", true, false}, {"quicPort=1", false, false}, {"jwtClaims=aud=a", true, true}, {"", false, false}} {
 		write(settings + step.line)
 		testutil.Must(t, cmd.Process.Signal(syscall.SIGHUP))
 		log := ""
-		for !strings.Contains(log, "configuration reloaded") && lines.Scan() {
+		for !strings.Contains(log, "reloaded") && lines.Scan() {
 			log += lines.Text()
 		}
-		_, status, _ := run(t, "status", "--conf", conf)
-		if strings.Contains(log, report) != step.isLogged || strings.Contains(status, report) != step.shows {
-			t.Errorf("%+v: log %q, and status:\n%s", step, log, status)
+		if strings.Contains(log, "service.conf:6) has no effect") != step.isLogged {
+			t.Errorf("%+v: log %q", step, log)
 		}
+		testutil.Eventually(t, "status to follow "+step.line, func() bool {
+			_, status, _ := run(t, "status", "--conf", conf)
+			return strings.Contains(status, "Version") && strings.Contains(status, "ConfigurationNotReloaded") == step.isRejected
+		})
 	}
 	testutil.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	_, _ = io.Copy(io.Discard, pipe)

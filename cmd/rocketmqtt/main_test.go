@@ -65,7 +65,7 @@ func exitCode(t *testing.T, err error) int {
 
 func TestCommandLine(t *testing.T) {
 	conf := t.TempDir()
-	if err := os.WriteFile(filepath.Join(conf, "connect.conf"), []byte("maxConn=7\nmqtPort=1\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(conf, "connect.conf"), []byte("maxConn=7\nmqttTlsPort=1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	acl := filepath.Join(conf, "acl.conf")
@@ -84,7 +84,9 @@ func TestCommandLine(t *testing.T) {
 		{"help", []string{"--help"}, "", 0, "Run the broker (the default).", ""},
 		{"check", []string{"check", "--conf", conf, "--set", "mqttPort=9"}, "", 0, "= 9 ", ""},
 		{"check names the line", []string{"check", "--conf", conf}, "", 0, "connect.conf:1", ""},
-		{"check warns", []string{"check", "--conf", conf}, "", 0, "did you mean mqttPort?", ""},
+		{"check warns", []string{"check", "--conf", conf}, "", 0, "connect.conf:2) has no effect", ""},
+		{"check refuses an unknown key", []string{"check"}, "ROCKETMQTT_ACL_FILES=acl", 2, "", "did you mean ROCKETMQTT_ACL_FILE?"},
+		{"serve refuses it too", []string{"serve"}, "ROCKETMQTT_ACL_FILES=acl", 2, "", "did you mean ROCKETMQTT_ACL_FILE?"},
 		{"check reads ROCKETMQTT_CONF", []string{"check"}, "ROCKETMQTT_CONF=" + conf, 0, "connect.conf:1", ""},
 		{"check, environment", []string{"check"}, "ROCKETMQTT_MAX_CONN=8", 0, "# ROCKETMQTT_MAX_CONN", ""},
 		{"check keeps commas", []string{"check", "--set", "staticFirstTopics=a,b"}, "", 0, "= a,b ", ""},
@@ -122,7 +124,7 @@ func TestCommandLine(t *testing.T) {
 		{"check with --client but no --topic", []string{"check", "--client", "c"}, "", 2, "", "require --topic"},
 		{"serve reports an error", []string{"serve", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
 		{"serve rejects unauthenticated remote access", []string{"--set", "bindAddress=*"}, "", 2, "", "allowAnonymous=true"},
-		{"serve prints warnings before it exits", []string{"--conf", conf, "--set", "maxConn=x"}, "", 2, "", "did you mean mqttPort?"},
+		{"serve prints warnings before it exits", []string{"--set", "maxConn=1", "--set", "maxConn=x"}, "", 2, "", "was already set"},
 		{
 			"serve cannot use the data directory", []string{
 				"--data-dir", "/dev/null/x", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off",

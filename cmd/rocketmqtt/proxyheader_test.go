@@ -28,7 +28,7 @@ func TestCommandsNextToALoadBalancer(t *testing.T) {
 		"sub -t a -E":       "",
 		pub + noTCP:         "",
 		pub + noTCP + noTLS: "",
-		pub + noTCP + noTLS + " --set mqttWsPort=off": "",
+		pub + noTCP + noTLS + " --set mqttWsPort=off --set proxyProtocolTrustedIPs=": "",
 		"doctor":         "was delivered through 127.0.0.1:" + plain,
 		"doctor" + noTCP: "was delivered through 127.0.0.1:" + secure,
 

@@ -76,6 +76,7 @@ func (s *source) loadWith(flags brokerFlags) (loaded, error) {
 // collect fills in the options for loading, and translates a mosquitto.conf.
 func (s *source) collect(flags brokerFlags) (l loaded, err error) {
 	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ(), WorkDir: s.workDir, Home: homeDir()}
+	o.HasStore = func(dir string) bool { return node.StoreMarker(dir) != "" }
 	if s.service != nil {
 		o = s.service.complete(o)
 	}
@@ -92,7 +93,7 @@ func (s *source) collect(flags brokerFlags) (l loaded, err error) {
 		})
 		l.report.Warnings = l.translation.Warnings
 		t := l.translation
-		o.Base, o.Warnings, o.Ineffective, o.Overridden = t.Settings, t.Warnings, t.Ineffective, t.Overridden
+		o.Base, o.Warnings, o.Overridden = t.Settings, t.Warnings, t.Overridden
 	case len(flags.Port) > 1:
 		return l, errors.New("-p may be repeated only with a mosquitto.conf; see docs/guides/listeners.md for more ports")
 	default:

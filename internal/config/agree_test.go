@@ -83,7 +83,7 @@ func TestAdmissionIsCompared(t *testing.T) {
 }
 
 func TestReloadedListenerIsCompared(t *testing.T) {
-	const listener = "listener.x.port=1|listener.x.certFile=c|listener.x.keyFile=k|listener.x.caFile=ca|"
+	const listener = "mqttPort=1883|mqttWsPort=8888|listener.x.port=1|listener.x.certFile=c|listener.x.keyFile=k|listener.x.caFile=ca|"
 	started := loadShared(t, listener)
 	for settings, want := range map[string]string{
 		listener + "listener.x.requireCertificate=true|listener.x.trustUsername=true": "listener.x.requireCertificate",

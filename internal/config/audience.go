@@ -1,55 +1,46 @@
 package config
 
 import (
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
-
-// warnRisk adds a warning that a running node also reports as a problem.
-func (l *loader) warnRisk(text, remedy string) {
-	p := health.InsecureConfiguration.New(text).WithHint(remedy)
-	l.warn("%s", p.Line())
-	l.config.Risks = append(l.config.Risks, p)
-}
 
 // checkAudience checks that only tokens issued for this broker are accepted. An identity provider
 // uses the same key to sign the tokens of all its applications, and often those of all its
 // customers.
 func (l *loader) checkAudience() {
-	c := l.config
-	if c.JWT.KeysURL == "" {
+	jwt := &l.config.JWT
+	if jwt.KeysURL == "" {
 		return
 	}
-	line := slices.Clone(c.JWT.Claims)
-	var missing []string
-	for _, claim := range [][2]string{{"aud", "YOUR-AUDIENCE"}, {"iss", "YOUR-ISSUER-URL"}} {
-		if !pinsClaim(c.JWT.Claims, claim[0]) {
-			missing, line = append(missing, claim[0]), append(line, claim[0]+"="+claim[1])
+	var pinned []string
+	for _, claim := range auth.ParseClaims(jwt.Claims) {
+		if claim.IsFixed() {
+			pinned = append(pinned, claim.Name)
 		}
 	}
-	remedy := "add the line jwtClaims=" + strings.Join(line, ",")
-	switch provider := sharedProvider(c.JWT.KeysURL); {
-	case provider != "" && slices.Contains(missing, "aud"):
-		l.fail("%s: %s signs tokens for all its customers with these keys, so anyone could connect; %s",
-			l.withSource("jwtKeysUrl"), provider, remedy)
-	case missing != nil:
-		l.warnRisk(fmt.Sprintf("%s: jwtClaims does not check %s, so a token issued for another service or tenant is accepted",
-			l.withSource("jwtKeysUrl"), strings.Join(missing, " and ")), remedy)
+	claims := slices.Clone(jwt.Claims)
+	for _, claim := range [][2]string{{"aud", "YOUR-AUDIENCE"}, {"iss", "YOUR-ISSUER-URL"}} {
+		if !slices.Contains(pinned, claim[0]) {
+			claims = append(claims, claim[0]+"="+claim[1])
+		}
 	}
-}
+	source, line := l.withSource("jwtKeysUrl"), "jwtClaims="+strings.Join(claims, ",")
 
-// pinsClaim reports whether the named claim is required to have a fixed value, as opposed to one
-// that the client can choose.
-func pinsClaim(claims []string, name string) bool {
-	return slices.ContainsFunc(claims, func(claim string) bool {
-		value, found := strings.CutPrefix(claim, name+"=")
-		return found && !strings.HasPrefix(value, "${")
-	})
+	switch provider := sharedProvider(jwt.KeysURL); {
+	case provider != "" && !slices.Contains(pinned, "aud"):
+		l.fail("%s: %s signs tokens for all its customers with these keys, so anyone could connect; add the line %s",
+			source, provider, line)
+	case isSubset(pinned, []string{"iss"}):
+		l.fail("%s: a token that was issued for another service would be accepted; add the line %s, "+
+			"or if your tokens have no aud, require another claim that marks them, such as client_id", source, line)
+	case !slices.Contains(pinned, "iss"):
+		l.warn("%s: jwtClaims does not check iss, which matters if other tenants share these keys; add iss=YOUR-ISSUER-URL to it", source)
+	}
 }
 
 // sharedProvider returns the name of the identity provider if the key set at keysURL is known to

@@ -46,29 +46,20 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	return true
 }
 
-// completePassword discards the key password unless it is the only secret of username. Versions up
-// to 0.5 ignored that key, and refused only a username without secretKey. In every configuration
-// that they accepted, password must therefore neither admit a client nor be an error.
+// completePassword discards the key password if clients have to send a signature instead.
 func (l *loader) completePassword() {
-	var why, remedy string
 	switch {
-	case !l.isSet("password"):
-		return
-	case !l.isSet("username"):
-		why = l.spelledLike("password", "username") + " is not set"
-		remedy = "use " + l.spellLines("password", "username=NAME")
+	case !l.isSet("password") || !l.isSet("username"): // chooseMethods requires both
 	case l.isSet("secretKey"):
-		why = l.withSource("secretKey") + " is set, so clients must send a signature"
-		remedy = "remove one of them"
+		why := l.withSource("secretKey") + " is set, so clients must send a signature"
+		l.warn("%s has no effect because %s; remove one of them", l.withSource("password"), why)
+		delete(l.settings, "password")
+		l.config.Auth.Password, l.reasons["password"] = "", "ignored: "+why
 	default:
 		if err := auth.CheckPrincipal(l.config.Auth.Username); err != nil {
 			l.fail("%s: %w", l.withSource("username"), err)
 		}
-		return
 	}
-	l.reportIneffective(Ineffective{l.withSource("password") + " has no effect because " + why + "; " + remedy, true})
-	delete(l.settings, "password")
-	l.config.Auth.Password, l.reasons["password"] = "", "ignored: "+why
 }
 
 // defaultAddress returns the default for a key that holds a bind address, and records why. The
@@ -202,29 +193,6 @@ func (l *loader) methodOfUsername() string {
 		return auth.LoginPassword
 	}
 	return auth.LoginSignature
-}
-
-// isSecurityTypo reports whether an unknown key is probably a misspelling of a key that controls
-// authentication or authorization. The second argument is the most similar existing key.
-func isSecurityTypo(unknown, similar string) bool {
-	switch similar {
-	case "allowAnonymous":
-		return false
-	// A misspelled password leaves username without a secret, which is an error already. Versions
-	// up to 0.5 accepted a key such as passwd, so only the other keys count.
-	case "password":
-		var others []string
-		for _, k := range Keys() {
-			if k.Name != similar {
-				others = append(others, k.Name)
-			}
-		}
-		return isSecurityTypo(unknown, nearest(unknown, others))
-	case "login": // be stricter, because unrelated words such as "plugin" also resemble "login"
-		return editDistance(strings.ToLower(unknown), similar) == 1
-	}
-	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()),
-		func(k Key) bool { return k.Name == similar })
 }
 
 // completeAnonymous reconciles allowAnonymous with the login key.

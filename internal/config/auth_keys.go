@@ -10,8 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
-// authKeys returns the keys that control who may connect. Misspelling one of them is an error
-// rather than a warning; see loader.reportUnknown.
+// authKeys returns the keys that control who may connect.
 func authKeys() []Key {
 	return []Key{
 		key(ServiceConf, "login", "", methodLists(), func(c *Config) *[]string { return &c.Auth.Methods },
@@ -31,7 +30,7 @@ func authKeys() []Key {
 				"as PEM or as a JSON Web Key Set. A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.JWT.KeysURL },
 			"URL of an identity provider's JSON Web Key Set. It is fetched every jwtKeysRefresh, "+
-				"and whenever a token refers to an unknown key. Also set aud and iss in jwtClaims.", secretQuery),
+				"and whenever a token refers to an unknown key. It requires aud, or another claim than iss, in jwtClaims.", secretQuery),
 		key(ServiceConf, "jwtKeysRefresh", "5m", durations(time.Second, 24*time.Hour, false),
 			func(c *Config) *time.Duration { return &c.JWT.KeysRefresh },
 			"How often jwtKeysUrl is fetched. Clients whose signing key is no longer in the set are then disconnected."),
@@ -43,7 +42,8 @@ func authKeys() []Key {
 		key(ServiceConf, "jwtClaims", "", claims(), func(c *Config) *[]string { return &c.JWT.Claims },
 			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
 				"If the token's claim is a list or a scope, it must contain the given value. "+
-				"${clientid} and ${username} stand for the values that the client sends.",
+				"${clientid} and ${username} stand for the values that the client sends. "+
+				"A token that has an aud is refused unless this key names it.",
 			mustAgreeAs(unordered(",")), comparedIfPredefined(usesTokens)),
 		key(ServiceConf, "certificateUser", "", certificateUsers(), func(c *Config) *string { return &c.Auth.CertUser },
 			"Field of a client certificate that is used as the user name: commonName, the whole subject, "+
@@ -56,7 +56,7 @@ func authKeys() []Key {
 				"that created it")),
 		key(ServiceConf, "password", "", texts(), func(c *Config) *string { return &c.Auth.Password },
 			"Password of the user that username names, for a broker that needs no passwordFile. "+
-				"It is ignored without username, and if secretKey is set.", keepSpaces, secret),
+				"It requires username, and is ignored if secretKey is set.", keepSpaces, secret),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
 			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
 		key(ServiceConf, "bindClientId", string(auth.BindOff), bindings(), func(c *Config) *string { return &c.Auth.BindClientID },

@@ -59,14 +59,21 @@ func TestInvalidAuthConfig(t *testing.T) {
 		"${username} is the token itself": {
 			"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}",
 		},
-		`"device=${x}": want comma-separated name=value`:          {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
-		`httpLoginUrl="ftp://h/?********": want http://host/path`: {"httpLoginUrl=ftp://h/?key=s3cret"},
+		`"device=${x}": want comma-separated name=value`:         {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
+		`httpLoginUrl="ftp://h/********": want http://host/path`: {"httpLoginUrl=ftp://h/?key=s3cret"},
 		"Microsoft Entra ID signs tokens for all its customers": {
 			"jwtKeysUrl=https://login.microsoftonline.com/t1/discovery/v2.0/keys", "jwtClaims=iss=x",
 		},
 		"add the line jwtClaims=aud=${clientid},aud=YOUR-AUDIENCE,iss=": {
 			"jwtKeysUrl=https://www.googleapis.com/oauth2/v3/certs", "jwtClaims=aud=${clientid}",
 		},
+		"add the line jwtClaims=aud=YOUR-AUDIENCE,iss=YOUR-ISSUER-URL": {"jwtKeysUrl=https://id.example/keys"},
+		"add the line jwtClaims=iss=i,serial=${clientid},aud=YOUR-AUDIENCE": {
+			"jwtKeysUrl=https://id.example/keys", "jwtClaims=iss=i,serial=${clientid}",
+		},
+		"gitlab.com signs tokens for all":       {"jwtKeysUrl=https://gitlab.com/oauth/discovery/keys", "jwtClaims=client_id=a"},
+		"use --set httpPreset=go-auth":          {"httpAclUrl=https://h/", `httpAclBody={"topic":"${topic}","acc":${access}}`},
+		"httpLoginAnswer (--set) has no effect": {"httpLoginUrl=https://h/", "httpPreset=emqx5", "httpLoginAnswer=status"},
 		"Google (and Firebase) signs": {
 			"jwtKeysUrl=https://www.googleapis.com/service_accounts/v1/jwk/securetoken@system.gserviceaccount.com",
 		},
@@ -93,16 +100,9 @@ func TestAuthWarnings(t *testing.T) {
 	for want, set := range map[string][]string{
 		"secretKey (--set) have no effect because login": {"login=file", "passwordFile=empty", "username=u", "secretKey=k"},
 		"can read passwords":                             {"httpLoginUrl=http://login.example/x"},
-		"substitute their own keys":                      {"jwtKeysUrl=http://login.example/x"},
-		"does not check aud and iss":                     {"jwtKeysUrl=https://id.example/keys"},
-		"jwtClaims=aud=mqtt,iss=YOUR-ISSUER-URL": {
-			"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt",
-		},
-		"replace it with httpPreset=go-auth":      {"httpAclUrl=https://h/", `httpAclBody={"topic":"${topic}","acc":${access}}`},
-		"httpLoginAnswer (--set) has no effect":   {"httpLoginUrl=https://h/", "httpPreset=emqx5", "httpLoginAnswer=status"},
-		"header 1 has an unsupported placeholder": {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
-		`unknown key "********"`:                  {"czNjcmV0IHZhbHVl=="},
-		`unknown key "plugin"`:                    {"plugin=x"},
+		"substitute their own keys":                      {"jwtKeysUrl=http://login.example/x", "jwtClaims=client_id=a"},
+		"does not check iss":                             {"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt"},
+		"header 1 has an unsupported placeholder":        {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
 	} {
 		_, r := mustLoad(t, Options{ConfDir: conf, Set: set})
 		if !slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, want) }) {
@@ -118,7 +118,7 @@ func TestSecretsAreHidden(t *testing.T) {
 		Set: []string{"httpLoginUrl=http://h/x?key=s3cret", "httpLoginHeaders=Authorization: s3cret", "otlpEndpoint=http://h?key=s3cret"},
 	})
 	if err := r.Write(&out); err != nil || strings.Contains(out.String(), "s3cret") || !strings.Contains(out.String(),
-		"= http://h/x?********") {
+		"= http://h/********") {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }
@@ -157,7 +157,7 @@ func TestReview(t *testing.T) {
 		{[]string{"passwordFile=passwords", "isolateUsers=true"}, "client ID while it has no session, but gains no topics", ""},
 		{[]string{"passwordFile=passwords", "isolateUsers=true", "aclFile=acl"}, "no session, and access", "bindClientId=equal"},
 		{[]string{"jwtSecretFile=s", "isolateUsers=true"}, "delete its offline session (isolateUsers protects only", "bindClientId=equal"},
-		{[]string{"consolePassword=long enough"}, "consolePort 9091 is reachable from the network", "TLS"},
+		{[]string{"consolePassword=long enough", "consoleAddress=*"}, "consolePort 9091 is reachable from the network", "TLS"},
 		{[]string{"forwardedForTrustedIPs=0.0.0.0/0"}, "trusts every address", "only your load balancers"},
 		{[]string{"NAMESRV_ADDR=h:9876"}, "RocketMQ is used without credentials", "rocketmqAccessKey"},
 	} {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"maps"
@@ -292,6 +293,10 @@ func (l *loader) checkBridge(b *Bridge, prefix string) {
 	} else if len(b.Rules) == 0 {
 		l.fail("%stopics is missing: set it to rules such as sensors/# out 1", prefix)
 	}
+	if hasRuleInComment(b.topics) {
+		l.fail("%s has a comment that ends at a semicolon, so the rest would be forwarded as a rule: put comments on their own line",
+			l.withSource(prefix+"topics"))
+	}
 	l.reportExclusions(prefix+"topics", b.Rules, func(r bridge.Rule) string { return r.String() })
 	if len(b.Addresses) == 0 {
 		l.fail("%saddress needs the address of the remote broker", prefix)
@@ -323,9 +328,16 @@ func (l *loader) completeBridgeTLS(b *Bridge, prefix, confDir string) {
 		if a.Scheme == "" && hasFiles {
 			a.Scheme = "mqtts"
 		}
-		if hasFiles && !a.Encrypted() {
-			l.warn("%saddress: %s is not encrypted, although the bridge has TLS files; use mqtts:// or wss://", prefix, a)
+	}
+	if i := slices.IndexFunc(b.Addresses, func(a bridge.Address) bool { return !a.Encrypted() }); i >= 0 {
+		secure := b.Addresses[i]
+		secure.Scheme = cmp.Or(secure.Scheme, "mqtt") + "s"
+		remedy := "write " + secure.String()
+		if l.isDirective(prefix + "address") {
+			remedy = "add 'bridge_cafile FILE' or 'bridge_tls_use_os_certs true'"
 		}
+		l.rejectPlaintext(prefix+"address", remedy,
+			prefix+"caFile", prefix+"caPath", prefix+"certFile", prefix+"tlsVersion", prefix+"alpn", prefix+"insecure")
 	}
 	if (t.CertFile == "") != (t.KeyFile == "") {
 		l.fail("%scertFile and %skeyFile must be set together", prefix, prefix)

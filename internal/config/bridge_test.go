@@ -71,7 +71,7 @@ func TestUnusableNotificationTopic(t *testing.T) {
 func TestWarningsAboutBridgeRules(t *testing.T) {
 	for rules, want := range map[string]string{
 		`# out 1 "" site/; # in 1 cmd/ site-cmd/`: "",
-		`a out 1; # in 1; !b out 1`:               "",
+		`a out 1; # in 1; b out 1`:                "",
 		`"living room/#" out 1 "" "my site/"`:     "",
 		`"" in 1 a "b c"`:                         "",
 		`a out 1 # to the cloud`:                  "",
@@ -81,12 +81,12 @@ func TestWarningsAboutBridgeRules(t *testing.T) {
 	} {
 		_, report, err := loadBridge("up.topics=" + rules)
 		got := ""
-		for _, w := range report.Warnings {
+		for _, w := range append(report.Warnings, fmt.Sprint(err)) {
 			if strings.Contains(w, "comment") || strings.Contains(w, "quotes") {
 				got += w
 			}
 		}
-		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
+		if (err != nil) != strings.Contains(want, "semicolon") || (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q and %v, want %q", rules, got, err, want)
 		}
 	}

@@ -6,20 +6,18 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 )
 
 // findBypassed compares the given global keys with the effective settings of each listener.
 //
 // A listener's own keys are meant to override the global ones, so a global key is normally reported
-// only if it reaches no listener at all. The author of a mosquitto.conf, however, has never seen
-// the keys of its listeners. An access key is therefore reported for each of them that it does not
-// reach, until the operator confirms that listener's value.
+// only if it reaches no listener at all. But the operator has not chosen a value that a listener
+// has by default, or from a mosquitto.conf. A restriction is therefore reported for each such
+// listener that it does not reach, until the operator confirms that listener's value.
 func (l *loader) findBypassed(keys []string) (all []blocked) {
 	listeners := l.config.AllListeners()
 	for _, key := range keys {
-		k := l.index[key]
-		var missed, missedByTranslation []blocked
+		var missed, unconfirmed []blocked
 		isUsed := key == "forwardedForTrustedIPs" && l.config.Console.Port != Off
 		for _, one := range listeners {
 			o, suits := l.obstacleOn(one, key)
@@ -28,18 +26,19 @@ func (l *loader) findBypassed(keys []string) (all []blocked) {
 			case o.key == "":
 				isUsed = isUsed || suits
 			case l.isAmongDirectives(b):
-			case !one.IsPredefined() && l.layerOf(one.addressKey()) == baseLayer && l.layerOf(o.key) <= baseLayer:
-				missedByTranslation = append(missedByTranslation, b)
+			case l.isUnconfirmed(b):
+				unconfirmed = append(unconfirmed, b)
 			case !l.repeatsDefault(b):
 				missed = append(missed, b)
 			}
 		}
 
-		switch {
-		case !isUsed:
-			all = slices.Concat(all, missed, missedByTranslation)
-		case restrictsAccess(k, l.settings[key].value):
-			for _, b := range missedByTranslation {
+		if !isUsed {
+			all = slices.Concat(all, missed, unconfirmed)
+			continue
+		}
+		for _, b := range unconfirmed {
+			if l.leavesOpen(b) || restricts(l.index[key], l.settings[key].text()) {
 				b.isPartial = true
 				all = append(all, b)
 			}
@@ -47,6 +46,13 @@ func (l *loader) findBypassed(keys []string) (all []blocked) {
 	}
 	l.addLoginLines(all)
 	return all
+}
+
+// isUnconfirmed reports whether a named listener bypasses a key without a key of its own that the
+// operator has written.
+func (l *loader) isUnconfirmed(b blocked) bool {
+	isTranslated := l.layerOf(b.listener.addressKey()) == baseLayer
+	return !b.listener.IsPredefined() && l.layerOf(b.key) <= baseLayer && (isTranslated || l.leavesOpen(b))
 }
 
 // sharedField is a setting of a listener that a global key is meant to decide.
@@ -103,7 +109,7 @@ func (l *loader) obstacleOn(one *Listener, key string) (o obstacle, suits bool) 
 
 	// These fields need CAs that admit clients, and not those that only complete a chain.
 	needsCAs := field == "caFile" || field == "crlFile" || (field == "requireCertificate" && want == "true")
-	isSame := have == want || (global.isPath && have != "" && fsutil.Abs(have) == fsutil.Abs(want))
+	isSame := have == want || (global.isPath && have != "" && isSamePath(have, want))
 	if isSame && (!needsCAs || one.TLS.HasClientCAs()) {
 		return obstacle{}, true
 	}

@@ -11,6 +11,7 @@ func (l *loader) complete(confDir string) {
 	l.completeFirstTopics()
 	l.checkEventTopic()
 	l.locateNamedListeners(confDir)
+	l.closePlaintextPorts()
 	l.checkQUICName()
 	methodsValid := l.completeAuth(confDir)
 	l.config.ACL.File = resolve(confDir, l.config.ACL.File)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -50,11 +49,6 @@ type Config struct {
 	// is no such server.
 	HTTP hook.Options
 
-	// Risks are the warnings about who can connect. The console shows them.
-	Risks []health.Problem
-	// Notices are the reports of the settings for logins or permissions that have no effect. Unlike
-	// Risks, they do not affect the node's health.
-	Notices []string
 	// Settings is Report.Values, for display by a running node.
 	Settings []Value
 }

@@ -14,7 +14,7 @@ func consoleKeys() []Key {
 				"the default is off unless consoleUsers or consolePassword is set."),
 		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.Console.Address },
 			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. "+
-				"Default: all interfaces if one of them is set, otherwise localhost without authentication."),
+				"Default: all interfaces if one of them and consoleCertFile are set, otherwise localhost."),
 		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.Console.UsersFile },
 			"File that lists the users of the console and the API, one name:hash:role per line. "+
 				"Edit it with rocketmqtt passwd --role operator FILE USER. "+
@@ -35,9 +35,8 @@ func consoleKeys() []Key {
 	}
 }
 
-// completeConsole decides who can reach the console. If no console users are configured, the
-// console listens only on loopback. In that case it is also off by default if it would let local
-// users bypass client authentication or the ACL.
+// completeConsole decides who can reach the console. Without users, it is off by default if it
+// would let local users bypass client authentication or the ACL.
 //
 // If consolePort is not set and another key uses its default port, the console is turned off. A
 // valid configuration therefore never fails because of a port that it does not mention.
@@ -49,16 +48,11 @@ func (l *loader) completeConsole(confDir string) {
 		l.fail("TLS on consolePort needs both consoleCertFile and consoleKeyFile")
 	}
 	login := l.isSet("consoleUsers", "consolePassword")
-	if !l.isSet("consoleAddress") {
-		c.Console.Address, l.reasons["consoleAddress"] = []string{localhost}, "default: the console has no users"
-		if login {
-			c.Console.Address, l.reasons["consoleAddress"] = []string{allInterfaces}, "default: the console requires a password"
-		}
-	}
+	l.completeConsoleAddress(login)
 	if !l.isSet("consolePort") {
 		other := c.portKey(c.Console.Port)
 		switch {
-		case !login && c.needsConsolePassword():
+		case !login && c.RestrictsClients():
 			c.Console.Port, l.reasons["consolePort"] = Off,
 				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
@@ -79,4 +73,23 @@ func (l *loader) completeConsole(confDir string) {
 	if n := len(c.Console.Password); n > 0 && n < minPasswordLength {
 		l.warn("%s: a password of %d characters is easy to guess", l.withSource("consolePassword"), n)
 	}
+}
+
+// completeConsoleAddress opens the console to the network by default only if it has users and TLS.
+// In the image, TLS is not required, because the operator chooses which ports to publish. That does
+// not hold if the operator has confined the broker to localhost, as on the host's network.
+func (l *loader) completeConsoleAddress(hasUsers bool) {
+	const key = "consoleAddress"
+	c := l.config
+	address, why := localhost, "default: the console has no TLS"
+	switch source := l.layerOf(key); {
+	case source > imageLayer, source == imageLayer && hasUsers && c.AcceptsRemoteClients():
+		return
+	case !hasUsers:
+		why = "default: the console has no users"
+	case c.Console.CertFile != "":
+		address, why = allInterfaces, "default: the console requires a password and TLS"
+	}
+	delete(l.settings, key)
+	c.Console.Address, l.reasons[key] = []string{address}, why
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Without console users, the console listens only on loopback, and it is off by default if clients
-// are restricted.
+// By default, the console listens only on loopback unless it has users and TLS. Without users, it is
+// off if clients are restricted.
 func TestConsole(t *testing.T) {
 	hash, err := auth.HashPassword("secret", 1)
 	if err != nil {
@@ -36,12 +36,15 @@ func TestConsole(t *testing.T) {
 		{[]string{"aclFile=" + acl}, Off, localhost},
 		{[]string{"httpAclUrl=https://h/acl"}, Off, localhost},
 		{[]string{"passwordFile=" + passwords, "consolePort=9000"}, 9000, localhost},
-		{[]string{"passwordFile=" + passwords, "login=anonymous", "mqttWsLogin=file"}, 9091, localhost},
-		{[]string{"passwordFile=" + passwords, "consoleUsers=" + users}, 9091, allInterfaces},
-		{[]string{"consolePassword=long-enough"}, 9091, allInterfaces},
+		{[]string{"passwordFile=" + passwords, "login=anonymous", "mqttWsLogin=file"}, Off, localhost},
+		{[]string{"passwordFile=" + passwords, "consoleUsers=" + users}, 9091, localhost},
+		{[]string{"consolePassword=long-enough"}, 9091, localhost},
+		{[]string{"consolePassword=long-enough", "consoleAddress=*"}, 9091, allInterfaces},
+		{[]string{"consolePassword=long-enough", "consoleCertFile=c", "consoleKeyFile=k"}, 9091, allInterfaces},
+		{[]string{"enableTlsServer=true", "needClientAuth=true", "sslCaCertFile=ca"}, Off, localhost},
 		{[]string{"consolePassword=long-enough", "consoleAddress=127.0.0.1"}, 9091, "127.0.0.1"},
 		{[]string{"exporterPort=9091"}, Off, localhost}, // the explicit key wins
-		{[]string{"consolePort=off", "consoleUsers=" + users}, Off, allInterfaces},
+		{[]string{"consolePort=off", "consoleUsers=" + users}, Off, localhost},
 	} {
 		got, _ := mustLoad(t, Options{Set: c.set})
 		if got.Console.Port != c.port || !slices.Equal(got.Console.Address, []string{c.host}) {

@@ -3,6 +3,7 @@ package config_test
 import (
 	"log/slog"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -36,7 +37,7 @@ func effectOf(c *config.Config) effect {
 	e := effect{}
 	flatten(e, "", reflect.ValueOf(c))
 	// These reach the clients only through the listeners, or only describe the configuration.
-	e.dropUnless(false, ".", "Listeners TLS Auth ACL.File Sessions.TopicAliases Settings Risks Notices Metrics.Enabled")
+	e.dropUnless(false, ".", "Listeners TLS Auth ACL.File Sessions.TopicAliases Settings Metrics.Enabled")
 
 	var hasWebSocket, hasUsers, hasACL bool
 	var methods []string
@@ -119,4 +120,91 @@ func (e effect) dropUnused(c *config.Config) {
 		e.dropUnless(b.StartType == bridge.StartLazy, prefix, "Threshold IdleTimeout")
 		e.dropUnless(b.Addresses[0].Encrypted(), prefix, "TLS")
 	}
+}
+
+// morePermissive returns the listeners and connections that are more open than a setting says. Like
+// effectOf, it looks only at what the broker would do.
+func morePermissive(c *config.Config, key, value string) (names []string) {
+	section, field := "", key
+	if dot := strings.LastIndexByte(key, '.'); dot >= 0 {
+		section, field = key[:dot], key[dot+1:]
+	}
+	for _, l := range c.AllListeners() {
+		if (section == "" || section == "listener."+l.Name) && breaks(c, l, field, value) {
+			names = append(names, l.Name)
+		}
+	}
+
+	kind, name, _ := strings.Cut(section, ".")
+	asksForTLS := slices.Contains(strings.Fields("caFile caPath certFile keyFile tlsVersion alpn"), field)
+	switch isCluster := c.Store.Type == config.StoreRocketMQ; {
+	case kind == "bridge" && asksForTLS && !c.Bridges[name].Addresses[0].Encrypted(),
+		kind == "webhook" && asksForTLS && !strings.HasPrefix(c.Webhooks[name].URL, "https:"),
+		key == "rocketmqCaCertFile" && isCluster && !c.RocketMQ.TLS,
+		strings.HasSuffix(key, "Answer") && c.HTTP.Preset != "" && c.HTTP.Preset != "go-auth":
+		names = append(names, key)
+	}
+	return names
+}
+
+// breaks reports whether a listener admits a client or an action that a setting would refuse.
+func breaks(c *config.Config, l *config.Listener, key, value string) bool {
+	uses := func(method string) bool { return slices.Contains(l.Methods, method) }
+	takesAnyPassword := slices.Equal(l.Methods, []string{auth.LoginAnonymous})
+	hasOther := func(list []string) bool { return slices.ContainsFunc(list, func(s string) bool { return s != value }) }
+	hasPrefix := func(prefixes string) bool {
+		return slices.ContainsFunc(strings.Fields(prefixes), func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	}
+	// The listeners of a mosquitto.conf take the place of the predefined ones.
+	own := "mqtt" + map[[2]bool]string{{true, false}: "Tls", {false, true}: "Ws", {true, true}: "Wss"}[[2]bool{
+		l.TLS.Enabled, l.Protocol == config.ProtocolWebSocket,
+	}]
+	isMeant := l.Socket == "" && !l.IsQUIC()
+	switch {
+	case key == own+"Login":
+		return isMeant && hasOther(l.Methods)
+	case key == own+"BindAddress":
+		return isMeant && !l.IsOnLoopback() && hasOther(l.BindAddress)
+	case key == "login":
+		// allowAnonymous adds to the list.
+		allowed := strings.Split(value, ",")
+		return slices.ContainsFunc(l.Methods, func(m string) bool {
+			return !slices.Contains(allowed, m) && (m != auth.LoginAnonymous || (!c.Auth.AllowAnonymous && !l.IsPredefined()))
+		})
+	case key == "allowAnonymous":
+		return value == "false" && l.AllowAnonymous
+	case key == "passwordFile":
+		return takesAnyPassword || (uses(auth.LoginFile) && l.PasswordFile != value)
+	case key == "certificateUser":
+		hasCAs := func(l *config.Listener) bool { return l.TLS.HasClientCAs() }
+		isMeant = hasCAs(l) || !slices.ContainsFunc(c.AllListeners(), hasCAs)
+		return (takesAnyPassword && isMeant) || (uses(auth.LoginCertificate) && hasCAs(l) && l.CertUser != value)
+	case hasPrefix("httpAcl httpResource"):
+		return l.ACLFile == "" && c.HTTP.ACL.URL == ""
+	case hasPrefix("jwt http username password secretKey"):
+		return takesAnyPassword && (!hasPrefix("http") || c.HTTP.ACL.URL == "")
+	case key == "aclFile":
+		return l.ACLFile != value
+	case key == "bindClientId":
+		return l.BindClientID != value
+	case key == "bindAddress":
+		return !l.IsOnLoopback() && hasOther(l.BindAddress)
+	case key == "ipv6Only":
+		return value == "true" && l.Socket == "" && !slices.Contains(l.BindAddress, "::")
+	case key == "socketMode":
+		return l.Socket == ""
+	case key == "allowedOrigins":
+		return l.Protocol == config.ProtocolWebSocket && hasOther(l.AllowedOrigins)
+	case key == "proxyProtocolTrustedIPs":
+		return slices.ContainsFunc(l.Balancers, func(p netip.Prefix) bool { return p.Addr().String() != value })
+	case key == "needClientAuth":
+		// A plaintext port beside a TLS port is open only if the operator has named it.
+		isNamed := !l.TLS.Enabled && slices.ContainsFunc(c.AllListeners(), func(l *config.Listener) bool { return l.TLS.Enabled })
+		return value == "true" && !l.TLS.RequireClientCert && !isNamed
+	case key == "sslCaCertFile":
+		return l.TLS.HasClientCAs() && l.TLS.ClientCAFile != value
+	case key == "sslCrlFile":
+		return l.TLS.HasClientCAs() && l.TLS.CRLFile != value
+	}
+	return false
 }

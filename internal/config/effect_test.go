@@ -23,13 +23,16 @@ type base struct {
 	name     string
 	options  config.Options
 	sections []string // the names in it that stand for NAME, such as listener.1883
+	// exempt names, by global key, the listeners for which the base sets another value on purpose.
+	exempt map[string]string
 
 	unchanged outcome
 }
 
 // Each key is set to other values beside each base. It must change what the broker does, or be
 // named in an error or a report. The remedy of a report must make the key take effect, and end the
-// report. A key that is reported to have no effect at all must change nothing.
+// report. A key that is reported to have no effect at all must change nothing. The report must be a
+// refusal if, and only if, a port is more open than the key says.
 func TestEveryKeyTakesEffectOrIsReported(t *testing.T) {
 	t.Parallel()
 	bases := allBases(t)
@@ -103,18 +106,17 @@ func TestOwnFilesHaveNoReport(t *testing.T) {
 			bases = append(bases, base{name: b.name + ", saved", options: config.Options{ConfDir: writeDir(t, "service.conf", saved)}})
 		}
 	}
-	image := []string{"ROCKETMQTT_BIND_ADDRESS=*", "ROCKETMQTT_EXPORTER_ADDRESS=*", "ROCKETMQTT_DATA_DIR=/data"}
 	for _, b := range bases {
 		inImage := b.options
-		inImage.Environ = image
+		inImage.Environ = config.ImageEnviron(t)
 		for _, o := range []config.Options{b.options, inImage} {
-			c, report, err := config.Load(o)
+			_, report, err := config.Load(o)
 			if err != nil && o.Environ != nil && strings.Contains(err.Error(), "without authentication") {
 				continue // the image needs a login
 			} else if err != nil {
 				t.Fatalf("%s: %v", b.name, err)
 			}
-			if got := strings.Join(report.Warnings, "\n"); strings.Contains(got, " no effect") || c.Notices != nil {
+			if got := strings.Join(report.Warnings, "\n"); strings.Contains(got, " no effect") {
 				t.Errorf("%s, %q: %s", b.name, o.Environ, got)
 			}
 		}
@@ -137,21 +139,30 @@ func (b *base) spell(key string) (names []string) {
 
 // outcome is the result of loading a base with further settings.
 type outcome struct {
-	err      error
+	err      error // nil if the only errors are settings without effect
+	config   *config.Config
 	values   []config.Value
 	effect   map[string]string
-	warnings []string
+	refusals []string // the errors about settings without effect
+	warnings []string // includes the refusals
 }
 
-func (b *base) load(set ...string) outcome {
+func (b *base) load(set ...string) (result outcome) {
 	o := b.options
 	o.Set, o.Environ = set, []string{"ROCKETMQTT_MEMORY_LIMIT=8GB"} // on any machine
-	c, report, err := config.Load(o)
+	o.Validate = func(c *config.Config) config.Validation { result.config = c; return config.Validation{} }
+	_, report, err := config.Load(o)
 	if err != nil {
+		result.refusals = strings.Split(err.Error(), "\n")[1:]
+	}
+	if slices.ContainsFunc(result.refusals, func(line string) bool { return !isAboutEffect.MatchString(line) }) {
 		return outcome{err: err}
 	}
-	return outcome{values: report.Values, effect: effectOf(c), warnings: report.Warnings}
+	result.values, result.effect, result.warnings = report.Values, effectOf(result.config), append(report.Warnings, result.refusals...)
+	return result
 }
+
+var isAboutEffect = regexp.MustCompile(` no effect (on listeners? .* )?because `)
 
 // reportsOn returns the warnings that say that the key has no effect.
 func (o *outcome) reportsOn(key string) []string {
@@ -180,6 +191,7 @@ func (b *base) try(t *testing.T, key, value string) (works bool) {
 	}
 
 	reports, changes := with.reportsOn(key), !maps.Equal(with.effect, without.effect)
+	b.checkSeverity(t, key, value, &with)
 	switch {
 	case len(reports) == 0 && !changes && !asksForNothing(key, value, &without, &with):
 		t.Errorf("%s: %s is silently ignored", b.name, line)
@@ -190,6 +202,22 @@ func (b *base) try(t *testing.T, key, value string) (works bool) {
 		return changes
 	}
 	return b.follow(t, key, append(set, line), with, true)
+}
+
+// checkSeverity requires a refusal wherever a port is more open than a key says, and nowhere else.
+func (b *base) checkSeverity(t *testing.T, key, value string, o *outcome) {
+	open := morePermissive(o.config, key, value)
+	// A listener may keep a value that the operator has written for it, if the key reaches another.
+	if len(o.reportsOn(key)) == 0 {
+		open = slices.DeleteFunc(open, func(name string) bool { return slices.Contains(strings.Fields(b.exempt[key]), name) })
+	}
+	isRefused := slices.ContainsFunc(o.reportsOn(key), func(report string) bool { return slices.Contains(o.refusals, report) })
+	switch {
+	case len(open) > 0 && o.refusals == nil:
+		t.Errorf("%s: starts with %s=%s, although %q are more open: %q", b.name, key, value, open, o.warnings)
+	case len(open) == 0 && isRefused:
+		t.Errorf("%s: %s=%s is refused, although nothing is more open: %q", b.name, key, value, o.refusals)
+	}
 }
 
 // asksForNothing reports whether a setting asks for the state that the base has anyway.
@@ -283,6 +311,8 @@ func companionsOf(key string) []string {
 	switch key {
 	case "rocketmqSecurityToken":
 		return []string{"rocketmqAccessKey=companion", "rocketmqSecretKey=companion"}
+	case "jwtKeysUrl":
+		return []string{"jwtClaims=aud=companion"}
 	case "httpSuperuserUrl":
 		return []string{"httpLoginUrl=https://companion/user"}
 	}
@@ -365,6 +395,12 @@ func allBases(t *testing.T) []base {
 			"webhook.w.url=https://w/ webhook.w.topics=a/#"
 		tls = "certfile /cert\nkeyfile /key\ncafile /ca\n"
 	)
+	named := set("named listeners", "mqttPort=off mqttWsPort=off listener.tls1.port=1 listener.tls1.certFile=/c listener.tls1.keyFile=/k "+
+		"listener.tls1.caFile=/ca listener.tls1.passwordFile=/p listener.tls1.aclFile=/a "+
+		"listener.tls1.proxyProtocolTrustedIPs=10.0.0.1 "+
+		"listener.unix.socket=/s listener.unix.login=anonymous listener.unix.aclFile=off",
+		"listener.tls1", "listener.unix")
+	named.exempt = map[string]string{"allowAnonymous": "unix"}
 	return []base{
 		{name: "alone"},
 		initBase(t, "init", setup.Options{DataDir: "/data"}),
@@ -375,11 +411,7 @@ func allBases(t *testing.T) []base {
 			"logLevel=warn"),
 		set("QUIC and certificates", "enableQuic=true sslCaCertFile=/ca passwordFile=/p proxyProtocolTrustedIPs=10.0.0.1 "+consumers,
 			"bridge.b", "bridge.c", "webhook.w"),
-		set("named listeners", "mqttPort=off mqttWsPort=off listener.tls1.port=1 listener.tls1.certFile=/c listener.tls1.keyFile=/k "+
-			"listener.tls1.caFile=/ca listener.tls1.passwordFile=/p listener.tls1.aclFile=/a "+
-			"listener.tls1.proxyProtocolTrustedIPs=10.0.0.1 "+
-			"listener.unix.socket=/s listener.unix.login=anonymous listener.unix.aclFile=off",
-			"listener.tls1", "listener.unix"),
+		named,
 		mosquittoBase(t, "an empty mosquitto.conf", "", "listener.1883"),
 		mosquittoBase(t, "anonymous mosquitto", "listener 1883\nallow_anonymous true\nacl_file /acl\n", "listener.1883"),
 		mosquittoBase(t, "closed mosquitto", "listener 1883 127.0.0.1\npersistence true\n", "listener.1883"),

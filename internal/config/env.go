@@ -30,10 +30,10 @@ func envName(key string) string {
 	return b.String()
 }
 
-// readEnv extracts the settings from environ, which has the format of os.Environ. Underscores in a
-// key are ignored, so ROCKETMQTT_MQTTPORT works too. ROCKETMQTT_CONF and ROCKETMQTT_DOCTOR_PASSWORD
-// are skipped because they set command-line flags.
-func readEnv(environ []string, keys []Key) []setting {
+// readEnv extracts the settings with a prefix from environ, which has the format of os.Environ.
+// Underscores in a key are ignored, so ROCKETMQTT_MQTTPORT works too. ROCKETMQTT_CONF and
+// ROCKETMQTT_DOCTOR_PASSWORD are skipped because they set command-line flags.
+func readEnv(environ []string, prefix string, keys []Key) []setting {
 	names := make(map[string]string, len(keys))
 	for n, k := range index(keys) {
 		names[NormalizeKey(envName(n))] = k.Name
@@ -41,7 +41,7 @@ func readEnv(environ []string, keys []Key) []setting {
 	var out []setting
 	for _, e := range slices.Sorted(slices.Values(environ)) {
 		name, value, _ := strings.Cut(e, "=")
-		rest, ours := strings.CutPrefix(name, envPrefix)
+		rest, ours := strings.CutPrefix(name, prefix)
 		if !ours || rest == "CONF" || rest == "DOCTOR_PASSWORD" {
 			continue
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // Bridges and webhooks cannot exclude topics. The notations that people try for that are valid
-// topic filters, so the private topic leaves the broker without any error.
+// topic filters, so the private topic would leave the broker.
 
 var (
 	// negatedLevel matches the start of a level that is negated, as in .gitignore or in a regular
@@ -23,9 +23,15 @@ var (
 	exceptWord = regexp.MustCompile(`^(?i:!|-|not|but|except|exclude|excluding|without|ignore|deny)$`)
 )
 
-// DescribeExclusions returns a sentence for each of a bridge's rules that tries to exclude topics,
-// by the index of the rule. keyword precedes each rule that it shows.
-func DescribeExclusions(topics, keyword string) map[int]string {
+// Exclusion describes a rule that tries to exclude topics.
+type Exclusion struct {
+	Text  string // names the rule that would work
+	Leaks bool   // another rule forwards the topics
+}
+
+// DescribeExclusions finds each of a bridge's rules that tries to exclude topics, by the index of
+// the rule. keyword precedes each rule that it shows.
+func DescribeExclusions(topics, keyword string) map[int]Exclusion {
 	rules, _ := bridge.ParseRules(topics) // checkBridge reports the error
 	return describeExclusions(rules, func(r bridge.Rule) string { return keyword + r.String() })
 }
@@ -37,8 +43,8 @@ func (l *loader) reportExclusions(key string, rules []bridge.Rule, show func(bri
 	}
 	found := describeExclusions(rules, show)
 	for i := range rules {
-		if text := found[i]; text != "" {
-			l.reportIneffective(Ineffective{Text: l.withSource(key) + ": " + text, Access: true})
+		if x, ok := found[i]; ok {
+			l.reportIneffective(x.Leaks, "%s: %s", l.withSource(key), x.Text)
 		}
 	}
 }
@@ -51,8 +57,8 @@ func (l *loader) reportWebhookExclusions(key string, filters []string) {
 	l.reportExclusions(key, rules, func(r bridge.Rule) string { return r.Pattern })
 }
 
-func describeExclusions(rules []bridge.Rule, show func(bridge.Rule) string) map[int]string {
-	found := map[int]string{}
+func describeExclusions(rules []bridge.Rule, show func(bridge.Rule) string) map[int]Exclusion {
+	found := map[int]Exclusion{}
 	for i, r := range rules {
 		x, ok := parseExclusion(r)
 		if !ok {
@@ -69,8 +75,9 @@ func describeExclusions(rules []bridge.Rule, show func(bridge.Rule) string) map[
 			effect = fmt.Sprintf("'%s' still forwards the topic", show(example))
 		}
 		example.Pattern = strings.TrimPrefix(x.parent, example.LocalPrefix) + "NAME/#"
-		found[i] = fmt.Sprintf("'%s' excludes nothing, because there are no exclusions, and %s; %s with a list of the wanted topics, "+
+		text := fmt.Sprintf("'%s' excludes nothing, because there are no exclusions, and %s; %s with a list of the wanted topics, "+
 			"such as '%s'", show(r), effect, remedy, show(example))
+		found[i] = Exclusion{Text: text, Leaks: wider >= 0}
 	}
 	return found
 }

@@ -31,8 +31,9 @@ func TestExclusions(t *testing.T) {
 			other = "webhook.w.url=https://host/"
 		}
 		_, report, err := Load(Options{Set: []string{setting, other}})
-		got := fmt.Sprintf("%+v", *report)
-		if err != nil || strings.Contains(got, "topics (--set): '") != (want != "") || !strings.Contains(got, want) {
+		got := fmt.Sprint(report.Warnings, err)
+		leaks := strings.Contains(got, "still forwards")
+		if (err != nil) != leaks || strings.Contains(got, "topics (--set): '") != (want != "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q and %v, want %q", setting, report.Warnings, err, want)
 		}
 	}

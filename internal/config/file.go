@@ -44,7 +44,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 		b, err := textfile.Read(path, MaxFileSize)
 		if errors.Is(err, fs.ErrNotExist) {
 			if other := findMisnamed(entries, name); other != "" {
-				warnings = append(warnings, fmt.Sprintf("%s is ignored: rename it to %s", filepath.Join(dir, other), name))
+				errs = append(errs, fmt.Errorf("%s would be ignored: rename it to %s, or move it away", filepath.Join(dir, other), name))
 			}
 			continue
 		}

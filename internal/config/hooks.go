@@ -127,6 +127,34 @@ func (l *loader) completeHooks() {
 	}
 	l.completeRabbitURL("httpVhostUrl", &o.VhostURL, "/vhost", o.Login.URL, "/user")
 	l.completeRabbitURL("httpResourceUrl", &o.ResourceURL, "/resource", o.ACL.URL, "/topic")
+	l.checkHookEncryption()
+}
+
+// checkHookEncryption rejects TLS files if no server is contacted over TLS.
+func (l *loader) checkHookEncryption() {
+	var plain string
+	for _, key := range []string{"jwtKeysUrl", "httpResourceUrl", "httpVhostUrl", "httpSuperuserUrl", "httpAclUrl", "httpLoginUrl"} {
+		switch url := strings.ToLower(l.settings[key].text()); {
+		case strings.HasPrefix(url, "https:"):
+			return
+		case strings.HasPrefix(url, "http:"):
+			plain = key
+		}
+	}
+	if plain != "" {
+		l.rejectPlaintext(plain, "begin the URL with https://", "httpCaFile", "httpCertFile")
+	}
+}
+
+// rejectPlaintext rejects an address without TLS if one of the keys asks for TLS, unless a stronger
+// source has replaced the address.
+func (l *loader) rejectPlaintext(address, remedy string, keys ...string) {
+	for _, key := range keys {
+		if l.layerOf(key) >= l.layerOf(address) && l.index[key].get(l.config) != "false" {
+			l.fail("%s is not encrypted, although %s is set: %s, or remove that setting", l.withSource(address), l.withSource(key), remedy)
+			return
+		}
+	}
 }
 
 // completeRabbitURL derives one of the four URLs of RabbitMQ's HTTP auth backend from another of
@@ -163,8 +191,8 @@ func (l *loader) checkACLHook() {
 	l.warnIfPlainHTTP("httpAclUrl", o.ACL.URL, "anyone on the network path can forge responses")
 	l.warnUnknownPlaceholders("httpAclHeaders", o.ACL.Headers, false)
 	if body := o.ACL.Body; o.Preset == "" && body != nil && (strings.Contains(*body, `"acc"`) || strings.Contains(*body, "acc=")) {
-		const risk = " looks like a mosquitto-go-auth body, but the server is not asked about each topic that a wildcard matches"
-		l.warnRisk(l.withSource("httpAclBody")+risk, "replace it with httpPreset=go-auth")
+		l.fail("%s is a body of mosquitto-go-auth, but the server would not be asked about each topic that a wildcard matches: use %s",
+			l.withSource("httpAclBody"), l.spellLines("httpAclBody", "httpPreset=go-auth"))
 	}
 }
 

@@ -17,20 +17,16 @@ import (
 //   - A source with a higher precedence sets the same key (this file).
 //   - It refines something that is turned off (prerequisites.go).
 //   - It is a global key, and a listener has another value (bypass.go and bypass_login.go).
+//
+// The report is an error if the broker would be more open than the setting says (restriction.go).
 
-// Ineffective describes a setting that was given, but does not take effect.
-type Ineffective struct {
-	// Text names the setting, what overrides it, and the line that would work.
-	Text string
-	// Access means that the setting concerns logins or permissions, so that the broker may be less
-	// secure than its operator believes.
-	Access bool
-}
-
-func (l *loader) reportIneffective(i Ineffective) {
-	l.warn("%s", i.Text)
-	if i.Access {
-		l.config.Notices = append(l.config.Notices, i.Text)
+// reportIneffective reports a setting without effect. The text names the setting, what is in its
+// way, and the line that would work.
+func (l *loader) reportIneffective(leavesOpen bool, format string, args ...any) {
+	if leavesOpen {
+		l.fail(format, args...)
+	} else {
+		l.warn(format, args...)
 	}
 }
 
@@ -95,7 +91,7 @@ var lineOfFile = regexp.MustCompile(`:\d+$`)
 
 // isGiven reports whether the operator wrote a setting. Options.Base also holds defaults.
 func (l *loader) isGiven(s setting) bool {
-	return s.text() != "" && (s.layer != baseLayer || lineOfFile.MatchString(s.from))
+	return s.text() != "" && (s.layer > baseLayer || lineOfFile.MatchString(s.from))
 }
 
 // layerOf returns the layer that sets a key, or 0.
@@ -113,21 +109,35 @@ func (l *loader) settingOf(key string) setting {
 func (s override) changesValue(confDir string) bool {
 	before, after := s.old.text(), s.by.text()
 	if s.key.isPath && s.key.Name != "dataDir" && after != "" {
-		before, after = fsutil.Abs(resolve(confDir, before)), fsutil.Abs(resolve(confDir, after))
+		return !isSamePath(resolve(confDir, before), resolve(confDir, after))
 	}
 	return before != after
 }
 
+func isSamePath(a, b string) bool { return fsutil.Abs(a) == fsutil.Abs(b) }
+
 // reportOverridden reports a setting that a source with a higher precedence has replaced. That is
-// what such a source is for, so it is a warning only if access depends on the setting. Even then, a
-// key that names one listener of a mosquitto.conf cannot have been set by accident.
+// what such a source is for, so it is normally no fault.
 func (l *loader) reportOverridden(s override) {
-	text := fmt.Sprintf("%s (%s) is overridden by %s", s.key.Name, s.old.from, s.by.from)
-	if restrictsAccess(s.key, s.old.value) && (s.old.layer != baseLayer || s.key.field == "") {
-		l.reportIneffective(Ineffective{text + "; remove one of them", true})
-	} else {
-		l.report.Overridden = append(l.report.Overridden, text)
+	if l.liftsRestriction(s) {
+		l.fail("%s: the empty value would lift the restriction of %s (%s); give it a value, or remove one of them",
+			s.by.from, s.key.Name, s.old.from)
+		return
 	}
+	l.report.Overridden = append(l.report.Overridden, fmt.Sprintf("%s (%s) is overridden by %s", s.key.Name, s.old.from, s.by.from))
+}
+
+// reportRepeated reports a key that one source sets twice. Its author may expect both lines to
+// apply, as with two ACL files or two lists of claims. A port is the exception, because a line that
+// names it can mean only that it should be open.
+func (l *loader) reportRepeated(s override) {
+	before, after := s.old.text(), s.by.text()
+	namesPort := matchesAny("*Port", s.key.Name) && after != ""
+	if before != after && restricts(s.key, before) && !namesPort {
+		l.fail("%s: %s was already set (%s), and that restriction would be lost; keep only one of them", s.by.from, s.by.key, s.old.from)
+		return
+	}
+	l.warn("%s: %s was already set (%s); using this value", s.by.from, s.by.key, s.old.from)
 }
 
 // reportBlocked writes one report for all settings and listeners that have the same obstacle.
@@ -135,7 +145,7 @@ func (l *loader) reportBlocked(all []blocked) {
 	for len(all) > 0 {
 		first := all[0]
 		var names, listeners []string
-		access, from := false, first.key // from is the key whose source has the highest precedence
+		leavesOpen, from := false, first.key // from is the key whose source has the highest precedence
 		all = slices.DeleteFunc(all, func(b blocked) bool {
 			if b.key != first.key || !slices.Equal(b.lines, first.lines) || l.isDeliberate(b) != l.isDeliberate(first) {
 				return false
@@ -144,7 +154,7 @@ func (l *loader) reportBlocked(all []blocked) {
 			if b.listener != nil {
 				listeners = appendNew(listeners, b.listener.Name)
 			}
-			access = access || restrictsAccess(l.index[b.name], l.settings[b.name].value)
+			leavesOpen = leavesOpen || l.leavesOpen(b)
 			if l.layerOf(b.name) > l.layerOf(from) {
 				from = b.name
 			}
@@ -167,34 +177,16 @@ func (l *loader) reportBlocked(all []blocked) {
 		if first.lines != nil {
 			remedy = "use " + l.spellLines(from, first.lines...)
 		}
-		if first.isPartial {
+		if first.isPartial && l.valueOf(first.key) != "" {
 			remedy += ", or confirm the listener's value with " + l.spellLines(from, first.key+"="+l.valueOf(first.key))
 		}
-		text := fmt.Sprintf("%s %s no effect%s because %s; %s", subject, verb, where, l.describeValue(first.key), remedy)
-		l.reportIneffective(Ineffective{text, access})
+		l.reportIneffective(leavesOpen, "%s %s no effect%s because %s; %s", subject, verb, where, l.describeValue(first.key), remedy)
 	}
 }
 
-// isDeliberate reports whether a setting is unused without anything being amiss. That is so if a
-// source with a higher precedence turns its feature off, as --set consolePort=off does, and for the
-// values that the container image sets in the environment.
-func (l *loader) isDeliberate(b blocked) bool {
-	s := l.settings[b.name]
-	isImageDefault := s.layer == envLayer && (s.value == allInterfaces || s.value == "/data")
-	return isImageDefault || (l.layerOf(b.key) > s.layer && !restrictsAccess(l.index[b.name], s.value))
-}
-
-// restrictsAccess reports whether a setting limits who may connect or what they may do.
-func restrictsAccess(k *Key, value string) bool {
-	const keys = "login mqtt*Login passwordFile jwt* certificateUser username password secretKey allowAnonymous bindClientId " +
-		"requiredClientIdPrefix aclFile denied* showPublishersTo httpLogin* httpAcl* httpSuperuser* httpVhostUrl httpResourceUrl " +
-		"httpPreset bindAddress mqtt*BindAddress allowedOrigins needClientAuth sslCaCertFile sslCrlFile proxyProtocolCertificates " +
-		"trustUsername requireCertificate caFile caDir crlFile socketMode"
-	if k.field != "" && !strings.HasPrefix(k.Name, "listener.") {
-		return false
-	}
-	return strings.TrimSpace(value) != allInterfaces && matchesAny(keys, cmp.Or(k.field, k.Name))
-}
+// isDeliberate reports whether a source with a higher precedence has put a setting out of use, as
+// --set consolePort=off does.
+func (l *loader) isDeliberate(b blocked) bool { return l.layerOf(b.key) > l.layerOf(b.name) }
 
 // valueOf returns the effective value of a key as it would be written, with secrets masked.
 func (l *loader) valueOf(key string) string {

@@ -250,6 +250,9 @@ func list(seps, allowed string, check func(string) error) kind[[]string] {
 				}
 				out = append(out, v)
 			}
+			if out == nil { // as from "$A,$B" with both variables unset
+				return nil, errNotAllowed
+			}
 			return out, nil
 		},
 		format: func(v []string) string { return strings.Join(v, seps[:1]) },

@@ -220,7 +220,11 @@ func (l *loader) checkListenerMethods(one *Listener) {
 // checkPorts checks that no port or socket is used twice, and that at least one listener is on.
 func (l *loader) checkPorts() {
 	all := l.config.AllListeners()
-	if len(all) == 0 {
+	switch {
+	case len(all) > 0:
+	case l.config.TLS.RequireClientCert && !l.config.TLS.Enabled:
+		l.fail("%s needs TLS: use %s", l.withSource("needClientAuth"), l.spellLines("needClientAuth", "enableTlsServer=true"))
+	default:
 		l.fail("all listeners are off: set mqttPort, mqttWsPort or enableTlsServer=true")
 	}
 	for i, one := range all {

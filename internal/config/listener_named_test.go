@@ -34,7 +34,7 @@ func TestNamedListenerDefaults(t *testing.T) {
 		"@port=1 @certFile=c @keyFile=k @caFile=d @requireCertificate=true":        "[anonymous] [localhost] acl= console=off",
 		"@port=1 @passwordFile=p allowAnonymous=false mqttPort=off mqttWsPort=off": "[file] [*] acl= console=off",
 	} {
-		c, _, err := Load(withListener(settings))
+		c, _, err := Load(withListener("mqttPort=1884 mqttWsPort=off " + settings))
 		if err != nil {
 			t.Errorf("%s: %v", settings, err)
 			continue
@@ -81,13 +81,32 @@ func TestStrictSecurityLevelIsAnError(t *testing.T) {
 	}
 }
 
+func TestClientCertificatesClosePlaintextPorts(t *testing.T) {
+	for settings, want := range map[string]string{
+		"enableTlsServer=true":                      "tls",
+		"enableQuic=true":                           "quic",
+		"enableTlsServer=true mqttPort=1883":        "tcp tls",
+		"enableTlsServer=true mqttWsPort=8888":      "ws tls",
+		"enableTlsServer=true mqttPort=":            "tls",
+		"enableTlsServer=true @port=1883":           "tls a",
+		"enableTlsServer=true needClientAuth=false": "tcp ws tls",
+	} {
+		o := withListener(settings)
+		o.ConfDir = confDir(t, ServiceConf, "needClientAuth=true\nsslCaCertFile=ca\npasswordFile=p")
+		c, _ := mustLoad(t, o)
+		if got := strings.Join(namesOf(c.AllListeners(), hasPort), " "); got != want {
+			t.Errorf("%s: got the listeners %s, want %s", settings, got, want)
+		}
+	}
+}
+
 func TestListenerWarnings(t *testing.T) {
 	for settings, want := range map[string]string{
 		"allowAnonymous=true":                       "set bindAddress=* to accept others",
 		"allowAnonymous=true bindAddress=localhost": "",
 		"@port=1 @allowAnonymous=true":              "set listener.a.bindAddress=* to accept others",
 		"allowAnonymous=true passwordFile=p":        "",
-		"@port=1 @passwordFile=p":                   "mqttPort (default) is open without the restrictions of listener a",
+		"@port=1 @passwordFile=p login=anonymous":   "mqttPort (default) is open without the restrictions of listener.a.port",
 		"@port=1883 @passwordFile=p mqttWsPort=off": "",
 
 		"@port=1 @login=anonymous @trustUsername=true passwordFile=p": "can take over the session",

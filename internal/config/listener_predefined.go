@@ -82,6 +82,16 @@ func (l *Listener) useGlobalMethods(c *Config) {
 	l.Methods = withAnonymous(c.Auth.Methods, l.AllowAnonymous)
 }
 
+// closePlaintextPorts closes the ports that would let a client avoid needClientAuth, unless the
+// operator has named them.
+func (l *loader) closePlaintextPorts() {
+	for _, p := range predefinedListeners() {
+		if port := p.prefix + "Port"; l.config.TLS.RequireClientCert && !p.tls && !l.isSet(port) {
+			p.at(l.config).Port, l.reasons[port] = Off, "default: needClientAuth is true"
+		}
+	}
+}
+
 // completePredefinedListeners fills in the addresses and load balancers that are not set.
 func (l *loader) completePredefinedListeners() {
 	c := l.config

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -93,7 +92,7 @@ func (l *Listener) IdentifiesUsers() bool { return l.authenticates() || l.TrustU
 // restrictsClients reports whether the listener has a setting that limits who may connect or which
 // topics they may use.
 func (l *Listener) restrictsClients() bool {
-	return l.authenticates() || l.ACLFile != "" || (l.TLS.RequireClientCert && !l.IsPredefined())
+	return l.authenticates() || l.ACLFile != "" || l.TLS.RequireClientCert
 }
 
 // needsPassword reports whether every client must supply a user name and password.
@@ -157,7 +156,7 @@ func (l *loader) checkListeners() {
 	l.checkProxyCertificates("proxyProtocolCertificates", c.Listeners.ProxyCertificates, c.AllBalancers(), "certificateUser",
 		c.Auth.CertUser)
 	l.warnIfOnlyLocal()
-	l.warnIfBypassed()
+	l.checkSideDoors()
 }
 
 func (l *loader) checkProxyCertificates(key string, on bool, balancers []netip.Prefix, userKey, user string) {
@@ -192,16 +191,17 @@ func (l *loader) warnOnlyLocal(loginKey, bindKey string) {
 		l.withSource(loginKey), l.spelledLike(loginKey, bindKey))
 }
 
-// warnIfBypassed warns about a listener that undermines the restrictions of another one.
-func (l *loader) warnIfBypassed() {
+// checkSideDoors reports a listener that undermines the restrictions of another one.
+func (l *loader) checkSideDoors() {
 	all := l.config.AllListeners()
 	restricted := slices.IndexFunc(all, func(one *Listener) bool { return !one.IsPredefined() && one.restrictsClients() })
 	for _, one := range all {
-		switch {
-		case restricted >= 0 && one.IsPredefined() && !one.restrictsClients() && !l.isSet(one.Key("port"), one.Key("login")):
-			l.reportIneffective(Ineffective{Access: true, Text: fmt.Sprintf(
-				"%s is open without the restrictions of listener %s: set %s=off if no client needs it",
-				l.withSource(one.Key("port")), all[restricted].Name, one.Key("port"))})
+		switch port := one.Key("port"); {
+		case restricted >= 0 && one.IsPredefined() && !one.restrictsClients() && !l.isSet(port, one.Key("login")):
+			other := all[restricted].addressKey()
+			isUnasked := !one.TLS.Enabled && !l.isSet("login", "allowAnonymous")
+			l.reportIneffective(isUnasked, "%s is open without the restrictions of %s: use %s, or keep it open with %s",
+				l.withSource(port), l.withSource(other), l.spellLines(other, port+"=off"), l.spellLines(other, port+"="+one.Port.String()))
 		case one.TrustUsername && slices.ContainsFunc(all, (*Listener).authenticates):
 			l.warn("%s: a client of this listener can take over the session of a user who authenticated on another listener",
 				l.withSource(one.Key("trustUsername")))
@@ -239,14 +239,7 @@ func (c *Config) AnyListenerAuthenticates() bool { return hasAuthMethod(c.AllMet
 
 // RestrictsClients reports whether any listener authenticates its clients or limits their topics.
 func (c *Config) RestrictsClients() bool {
-	return c.needsConsolePassword() || slices.ContainsFunc(c.AllListeners(), (*Listener).restrictsClients)
-}
-
-// needsConsolePassword reports whether a console without users is off by default. Keys such as
-// mqttTlsLogin do not turn it off, because released versions keep it on with them; doctor warns.
-func (c *Config) needsConsolePassword() bool {
-	return c.HasAuthMethod() || c.ACL.File != "" || c.HasAuthorizer() ||
-		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !l.IsPredefined() && l.restrictsClients() })
+	return c.HasAuthMethod() || c.ACL.File != "" || c.HasAuthorizer() || slices.ContainsFunc(c.AllListeners(), (*Listener).restrictsClients)
 }
 
 // AcceptsRemoteClients reports whether clients on other machines can connect.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/container"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textutil"
@@ -26,13 +25,14 @@ type Options struct {
 	// Functions names what a program that embeds the broker decides by itself.
 	Functions Functions
 
-	// Base holds settings that were translated from another file format. They have the lowest
-	// precedence.
+	// HasStore reports whether a directory holds a store. It may be nil.
+	HasStore func(dir string) bool
+
+	// Base holds settings that were translated from another file format. They rank below the conf
+	// files.
 	Base []Setting
 	// Warnings holds the warnings of the translation. They come first in the Report.
 	Warnings []string
-	// Ineffective holds the lines that the translation could not put into effect.
-	Ineffective []Ineffective
 	// Overridden comes first in Report.Overridden.
 	Overridden []string
 
@@ -97,10 +97,12 @@ func Load(o Options) (*Config, *Report, error) {
 			l = without
 		}
 	}
+	if len(l.errs) == 0 {
+		l.reportUnused(o.ConfDir)
+	}
 	if len(l.errs) > 0 {
 		return nil, l.report, fmt.Errorf("%w:\n%w", ErrInvalid, errors.Join(l.errs...))
 	}
-	l.reportUnused(o.ConfDir)
 	l.reportValues()
 	l.config.Settings = l.report.Values
 	l.report.Access, l.report.Limits = l.describePorts(), l.config.describeLimits()
@@ -135,8 +137,9 @@ func (l *loader) applyLayers(layers [][]setting, o *Options) {
 	l.index = index(l.keys)
 	l.applyDefaults()
 	for i, settings := range layers {
-		l.applyLayer(settings, baseLayer+layer(i))
+		l.applyLayer(settings, imageLayer+layer(i))
 	}
+	l.preferVolume(layers[0], o)
 	l.apply(o)
 	if o.WorkDir != "" {
 		l.config.Store.DataDir = resolve(o.WorkDir, l.config.Store.DataDir)
@@ -147,9 +150,6 @@ func (l *loader) applyLayers(layers [][]setting, o *Options) {
 // off.
 func load(o Options, noQUIC error) *loader {
 	l := newLoader(o)
-	for _, i := range o.Ineffective {
-		l.reportIneffective(i)
-	}
 	l.applyLayers(l.layers(o), &o)
 	if noQUIC != nil {
 		l.turnOffQUIC(noQUIC)
@@ -167,12 +167,13 @@ type layer int
 
 // The layers of --set and --data-dir follow these. The zero value stands for a key's default.
 const (
-	baseLayer layer = iota + 1
+	imageLayer layer = iota + 1
+	baseLayer
 	filesLayer
 	envLayer
 )
 
-// override is a setting that one of a higher layer has replaced.
+// override is a setting that a later one has replaced.
 type override struct {
 	key     *Key
 	old, by setting
@@ -192,8 +193,13 @@ type loader struct {
 	overridden []override
 }
 
+// maxErrors limits the output and the work for a file that is no configuration at all.
+const maxErrors = 100
+
 func (l *loader) fail(format string, args ...any) {
-	l.errs = append(l.errs, fmt.Errorf(format, args...))
+	if len(l.errs) < maxErrors {
+		l.errs = append(l.errs, fmt.Errorf(format, args...))
+	}
 }
 
 func (l *loader) warn(format string, args ...any) {
@@ -235,7 +241,8 @@ func (l *loader) layers(o Options) [][]setting {
 		l.warn("ignoring variables that Kubernetes set for Services: %s (set enableServiceLinks: false to remove them)",
 			strings.Join(services, ", "))
 	}
-	layers := [][]setting{base, files, readEnv(environ, l.keys), set}
+	image, environ := splitImage(environ)
+	layers := [][]setting{readEnv(image, imagePrefix, l.keys), base, files, readEnv(environ, envPrefix, l.keys), set}
 	if o.DataDir != "" {
 		layers = append(layers, []setting{{key: "dataDir", value: o.DataDir, from: "--data-dir"}})
 	}
@@ -251,87 +258,24 @@ func (l *loader) isDirective(key string) bool {
 // applyLayer overrides the settings collected so far with those of one source.
 func (l *loader) applyLayer(settings []setting, source layer) {
 	for _, s := range settings {
+		if len(l.errs) >= maxErrors {
+			return
+		}
 		k := l.find(s.key)
 		if k == nil {
-			l.reportUnknown(s)
+			l.rejectUnknown(s)
 			continue
 		}
 
 		s.layer = source
 		switch old, isSet := l.settings[k.Name]; {
 		case old.layer == source:
-			text := fmt.Sprintf("%s: %s was already set (%s); using this value", s.from, s.key, old.from)
-			l.reportIneffective(Ineffective{text, old.text() != "" && old.text() != s.text() && restrictsAccess(k, old.value)})
+			l.reportRepeated(override{k, old, s})
 		case isSet && k.IgnoredReason == "":
 			l.overridden = append(l.overridden, override{k, old, s})
 		}
 		l.settings[k.Name] = s
 	}
-}
-
-// find returns the key with the given name, ignoring letter case and word separators. It returns
-// nil if there is no such key.
-func (l *loader) find(name string) *Key {
-	if k := l.index[name]; k != nil {
-		return k
-	}
-	for i := range l.keys {
-		for _, n := range append([]string{l.keys[i].Name}, l.keys[i].Aliases...) {
-			if NormalizeKey(n) == NormalizeKey(name) {
-				return &l.keys[i]
-			}
-		}
-	}
-	return nil
-}
-
-// reportUnknown reports a setting whose key does not exist, and suggests the most similar key. This
-// is normally a warning. It is an error if the key looks like a misspelled security key and comes
-// from a conf file or --set.
-func (l *loader) reportUnknown(s setting) {
-	hint, isAccess := "", false
-	if env, ok := strings.CutPrefix(s.from, envPrefix); ok {
-		names := make([]string, len(l.keys))
-		for i := range l.keys {
-			names[i] = envName(l.keys[i].Name)
-		}
-		if n := nearest(env, names); n != "" {
-			hint, isAccess = "; did you mean "+envPrefix+n+"?", restrictsAccess(&l.keys[slices.Index(names, n)], s.value)
-		}
-		l.reportIneffective(Ineffective{s.from + ": unknown key" + hint, isAccess})
-		return
-	}
-	names := make([]string, len(l.keys))
-	for i := range l.keys {
-		names[i] = l.keys[i].Name
-	}
-	if n := nearest(s.key, names); n != "" {
-		hint, isAccess = "; did you mean "+n+"?", restrictsAccess(l.index[n], s.value)
-		if isSecurityTypo(s.key, n) { // a warning would leave the broker unprotected
-			l.fail("%s: unknown key %q%s", s.from, s.key, hint)
-			return
-		}
-	}
-	// If a secret is accidentally wrapped onto a line of its own, it parses as a key without a
-	// value, so mask such keys. Base64 padding would parse as a value that consists only of equals
-	// signs.
-	if hint == "" && strings.Trim(s.value, "= \t") == "" {
-		s.key = hidden
-	}
-	l.reportIneffective(Ineffective{fmt.Sprintf("%s: unknown key %q%s", s.from, s.key, hint), isAccess})
-}
-
-// showKey prepares text for display. If the text starts with a key, showKey keeps the key and masks
-// the rest, which may be a secret. Otherwise it masks the whole text.
-func (l *loader) showKey(text string) string {
-	end := strings.IndexFunc(text+" ", func(r rune) bool { return !unicode.IsLetter(r) })
-	switch {
-	case l.find(text[:end]) == nil:
-		return hidden
-	case end < len(text):
-		return text[:end] + hidden
-	}
-	return text
 }
 
 // apply parses the collected settings into the Config.

@@ -317,7 +317,6 @@ func TestWarnings(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{"misspelled key", Options{Set: []string{"mqtPort=1"}}, `--set: unknown key "mqtPort"; did you mean mqttPort?`},
 		{
 			"quotes",
 			Options{Set: []string{`username="u"`, "secretKey=k"}},
@@ -327,13 +326,6 @@ func TestWarnings(t *testing.T) {
 			"comment",
 			Options{Set: []string{"username=u # of the site", "secretKey=k"}},
 			"--set: username ends in what looks like a comment, which is part of the value",
-		},
-		{"misspelled ignored key", Options{Set: []string{"metaAdr=1"}}, "did you mean metaAddr?"},
-		{"no similar key", Options{Set: []string{"completelyDifferent=1"}}, `unknown key "completelyDifferent"`},
-		{
-			"environment",
-			Options{Environ: []string{"ROCKETMQTT_MQTT_PROT=1"}},
-			"ROCKETMQTT_MQTT_PROT: unknown key; did you mean ROCKETMQTT_MQTT_PORT?",
 		},
 		{"set twice", Options{Set: []string{"maxConn=1", "maxConn=2"}}, "maxConn was already set (--set)"},
 		{"TLS off", Options{Set: []string{"mqttTlsPort=1"}}, "mqttTlsPort (--set) has no effect because enableTlsServer is false"},
@@ -348,11 +340,6 @@ func TestWarnings(t *testing.T) {
 			"NAMESRV_ADDR (--set) has no effect because store is embedded",
 		},
 		{"unused access key", Options{Set: []string{"rocketmqAccessKey=a"}}, "rocketmqAccessKey (--set) has no effect because store"},
-		{
-			"unused CA",
-			Options{Set: onRocketMQ("rocketmqCaCertFile=x")},
-			"rocketmqCaCertFile (--set) has no effect because rocketmqTls is false",
-		},
 		{
 			"packet size above the brokers' limit",
 			Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")},
@@ -523,7 +510,7 @@ func TestDefaultTopic(t *testing.T) {
 // Environment variables that set command-line flags are not treated as keys, so they cause no
 // warning.
 func TestFlagVariablesAreNotKeys(t *testing.T) {
-	if got := readEnv([]string{"ROCKETMQTT_CONF=x", "ROCKETMQTT_DOCTOR_PASSWORD=y"}, nil); len(got) != 0 {
+	if got := readEnv([]string{"ROCKETMQTT_CONF=x", "ROCKETMQTT_DOCTOR_PASSWORD=y"}, envPrefix, nil); len(got) != 0 {
 		t.Errorf("treated as settings: %v", got)
 	}
 }

@@ -41,10 +41,10 @@ func TestInvalidPasswordKey(t *testing.T) {
 	for set, want := range map[string]string{
 		"username=u":                              "for a plain password, set password instead of secretKey",
 		"username=u password=":                    "for a plain password",
-		"username=u passwd=x":                     "for a plain password",
+		"username=u passwd=s3cret":                "did you mean password?",
+		"password=s3cret":                         "password (--set) is set, but username is not",
 		"username=u\x01 password=s3cret":          "control characters",
-		"password=s3cret login=password":          "lists password: set username and password",
-		"password=s3cret bindAddress=*":           "exposes the broker",
+		"password=s3cret login=password":          "is set, but username is not",
 		"username=u secretKey=k login=password":   "lists password: set username and password",
 		"username=u password=p login=signature":   "lists signature: set username and secretKey",
 		"username=u password=p login=anonymous":   "accepts clients without authentication",
@@ -57,26 +57,10 @@ func TestInvalidPasswordKey(t *testing.T) {
 	}
 }
 
-// Version 0.5 accepted each of these configurations with a warning about an unknown key.
-func TestStrayPasswordChangesNothing(t *testing.T) {
-	conf := confDir(t, ServiceConf, "", "passwords", hashedAlice)
-	for _, set := range []string{
-		"", "username=", "allowAnonymous=true bindAddress=*", "login=anonymous", "login=users", "passwordFile=passwords",
-		"username=u secretKey=k", "username=u secretKey=k passwordFile=passwords login=file",
-	} {
-		without, before := mustLoad(t, Options{ConfDir: conf, Set: strings.Fields(set)})
-		for _, stray := range []string{"password", "PASSWORD", "passwd", "passwords", "mqttPassword", "ROCKETMQTT_PASSWORD"} {
-			o := Options{ConfDir: conf, Set: strings.Fields(set + " " + stray + "=s3cret")}
-			if strings.HasPrefix(stray, envPrefix) {
-				o.Set, o.Environ = strings.Fields(set), []string{stray + "=s3cret"}
-			}
-			with, after := mustLoad(t, o)
-			if keys := Changed(without, with); keys != nil || !slices.Equal(before.Access, after.Access) {
-				t.Errorf("%s beside %q changes %q, and the access to %q", stray, set, keys, after.Access)
-			}
-			if len(after.Warnings) != len(before.Warnings)+1 || strings.Contains(fmt.Sprint(*after), "s3cret") {
-				t.Errorf("%s beside %q: warnings %q", stray, set, after.Warnings)
-			}
-		}
+func TestPasswordBesideSignaturesChangesNothing(t *testing.T) {
+	without, _ := mustLoad(t, Options{Set: []string{"username=u", "secretKey=k"}})
+	with, report := mustLoad(t, Options{Set: []string{"username=u", "secretKey=k", "password=s3cret"}})
+	if keys := Changed(without, with); keys != nil || len(report.Warnings) != 1 || strings.Contains(fmt.Sprint(*report), "s3cret") {
+		t.Errorf("changes %q, with the warnings %q", keys, report.Warnings)
 	}
 }

@@ -148,7 +148,7 @@ func (l *loader) accessPrerequisites() []prerequisite {
 	})
 	return []prerequisite{
 		{"jwtIn jwtUserClaim jwtClaims", l.isSet("jwtSecretFile", "jwtKeyFile", "jwtKeysUrl"), "jwtKeyFile=FILE"},
-		{"jwtKeysRefresh", c.JWT.KeysURL != "", "jwtKeysUrl=URL"},
+		{"jwtKeysRefresh", c.JWT.KeysURL != "", "jwtKeysUrl=URL jwtClaims=aud=NAME"},
 		{"httpLogin* httpSuperuserBody httpVhostUrl", hasLoginHook, "httpLoginUrl=URL"},
 		{"httpSuperuserBody", h.SuperuserURL != "", "httpSuperuserUrl=URL"},
 		{"httpAcl* httpResourceUrl", hasACLHook, "httpAclUrl=URL"},
@@ -213,12 +213,10 @@ func listenerPrerequisites(l *Listener) []prerequisite {
 }
 
 func bridgePrerequisites(b *Bridge) []prerequisite {
-	isEncrypted := slices.ContainsFunc(b.Addresses, func(a bridge.Address) bool { return a.Encrypted() })
 	return []prerequisite{
 		{"roundRobin", len(b.Addresses) > 1, "address"},
 		{"notificationTopic", b.Notifications != bridge.NotifyNone, "notifications=true"},
 		{"sessionExpiry", b.Version == mqtt.V5, "protocolVersion=5"},
 		{"threshold idleTimeout", b.StartType == bridge.StartLazy, "startType=lazy"},
-		{"insecure alpn tlsVersion", isEncrypted, "address=mqtts://HOST:PORT"},
 	}
 }

@@ -87,11 +87,13 @@ func changedSections(old, next *Config) (changed []string) {
 	return changed
 }
 
+// MaxSections limits the number of listeners, of bridges and of webhooks.
+const MaxSections = 1000
+
 var sectionName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`)
 
 // declareSections adds the keys of every name that the layers mention, and rewrites the keys of
-// their settings to the declared spelling. An unknown field is an error rather than a warning,
-// because a misspelled aclFile or caFile would leave a connection unprotected.
+// their settings to the declared spelling.
 func (l *loader) declareSections(layers [][]setting) {
 	for _, s := range sections() {
 		p := sectionParser{loader: l, section: s}
@@ -125,6 +127,9 @@ type sectionParser struct {
 // section's invalid settings.
 func (p *sectionParser) parseLayer(layer []setting, fromEnv bool) (kept []setting) {
 	for _, s := range layer {
+		if len(p.loader.errs) >= maxErrors {
+			return nil
+		}
 		split := p.splitKey
 		if fromEnv {
 			split = p.splitVariable
@@ -145,6 +150,9 @@ func (p *sectionParser) parseLayer(layer []setting, fromEnv bool) (kept []settin
 			continue
 		case !known && strings.TrimSpace(s.value) == "":
 			continue
+		case !known && len(p.names) == MaxSections:
+			p.loader.fail("%s: a configuration may have at most %d %ss", s.from, MaxSections, p.section.prefix)
+			return nil
 		case !known:
 			p.names = append(p.names, name)
 		}

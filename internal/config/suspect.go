@@ -50,14 +50,15 @@ func suspectURL(s string) string {
 }
 
 func suspectRules(s string) string {
-	bare := quotedField.ReplaceAllString(s, `""`)
-	switch inner := unquoted(s); {
-	case inner != s && (s[0] == '\'' || (bare == `""` && bridgeRule.MatchString(inner))):
+	isOneField := quotedField.FindString(s) == s
+	if inner := unquoted(s); inner != s && (s[0] == '\'' || (isOneField && bridgeRule.MatchString(inner))) {
 		return enclosedInQuotes
-	case ruleInComment.MatchString(bare):
-		return "has a comment that ends at a semicolon, after which another rule begins: put comments on their own line"
 	}
 	return ""
+}
+
+func hasRuleInComment(rules string) bool {
+	return ruleInComment.MatchString(quotedField.ReplaceAllString(rules, `""`))
 }
 
 func suspectFilters(all []string) string {

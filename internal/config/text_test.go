@@ -50,7 +50,6 @@ func TestFileVariations(t *testing.T) {
 		"long units":                        other("2d", "2 days", "32MB", "32 MiB"),
 		"short units":                       other("2d", "48 hr", "32MB", "32m"),
 		"quotes":                            other("=false", `="false"`, "5000", "'5000'", "2d", `"2d"`),
-		"section headers":                   "[rocketmqtt]\n\nSettings of the site\n" + clean,
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, _ := mustLoad(t, Options{ConfDir: confDir(t, ServiceConf, text)})
@@ -116,12 +115,12 @@ func TestBackslashes(t *testing.T) {
 	}
 }
 
-// A conf file with a .txt suffix or the wrong letter case causes a warning.
+// A conf file with a .txt suffix or the wrong letter case may hold a restriction.
 func TestMisnamedFile(t *testing.T) {
 	for _, name := range []string{"service.conf.txt", "Service.conf"} {
-		_, r := mustLoad(t, Options{ConfDir: confDir(t, ConnectConf, "maxConn=7\n", name, "username=u\nsecretKey=k\n")})
-		if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], name+" is ignored: rename it to service.conf") {
-			t.Errorf("%s: warnings %q", name, r.Warnings)
+		_, _, err := Load(Options{ConfDir: confDir(t, ConnectConf, "maxConn=7\n", name, "username=u\nsecretKey=k\n")})
+		if err == nil || !strings.Contains(err.Error(), name+" would be ignored: rename it to service.conf") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -92,8 +92,8 @@ func (l *loader) completeWebhookTLS(w *Webhook, prefix, confDir string) {
 	if (w.CertFile == "") != (w.KeyFile == "") {
 		l.fail("%scertFile and %skeyFile must be set together", prefix, prefix)
 	}
-	if (w.CAFile != "" || w.CertFile != "") && strings.HasPrefix(strings.ToLower(w.URL), "http:") {
-		l.warn("%s is not encrypted, although the webhook has TLS files; use https://", l.withSource(prefix+"url"))
+	if strings.HasPrefix(strings.ToLower(w.URL), "http:") {
+		l.rejectPlaintext(prefix+"url", "begin the URL with https://", prefix+"caFile", prefix+"certFile")
 	}
 }
 

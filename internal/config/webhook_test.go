@@ -117,9 +117,11 @@ func FuzzSplitHeaders(f *testing.F) {
 func TestWebhookTLSFiles(t *testing.T) {
 	dir := t.TempDir()
 	certtest.Write(t, dir, ConnectConf, "webhook.app.url=http://a.test\nwebhook.app.topics=a\nwebhook.app.caFile=ca.pem")
-	c, report, err := Load(Options{ConfDir: dir})
-	if err != nil || c.Webhooks["app"].CAFile != filepath.Join(dir, "ca.pem") ||
-		!strings.Contains(fmt.Sprint(report.Warnings), "not encrypted") {
-		t.Errorf("got %v and %v", report, err)
+	if _, _, err := Load(Options{ConfDir: dir}); err == nil || !strings.Contains(err.Error(), "connect.conf:1) is not encrypted") {
+		t.Errorf("without TLS: %v", err)
+	}
+	c, _ := mustLoad(t, Options{ConfDir: dir, Set: []string{"webhook.app.url=https://a.test"}})
+	if got := c.Webhooks["app"].CAFile; got != filepath.Join(dir, "ca.pem") {
+		t.Errorf("got %s", got)
 	}
 }

@@ -46,7 +46,6 @@ func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Crede
 		o.Problems = slices.DeleteFunc(o.Problems, func(p health.Problem) bool { return slices.Contains(known, p) })
 	}
 	found, ready := n.examineHealth(ctx)
-	found = append(found, n.examineNotices()...)
 	switch {
 	case !ready:
 		return found
@@ -55,20 +54,6 @@ func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Crede
 	}
 	return slices.Concat(found, examineCluster(n.overview), examineDiscards(n.metrics),
 		examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
-}
-
-// examineNotices reports the node's access settings without effect that doctor has not found by
-// itself, such as those in the node's --set flags.
-func (n *localNode) examineNotices() (found []Finding) {
-	if n.overview == nil {
-		return nil
-	}
-	for _, text := range n.overview.Notices {
-		if !slices.Contains(n.cfg.Notices, text) {
-			found = append(found, Finding{Level: Doubtful, Text: "the running broker's configuration: " + text})
-		}
-	}
-	return found
 }
 
 func newLocalNode(cfg *config.Config) *localNode {

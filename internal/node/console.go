@@ -117,7 +117,6 @@ func (n *Node) activateConsole(ctx context.Context) {
 	}
 	n.settings.set(n.cfg.Settings, nil)
 	o.Settings = n.settings.list
-	o.Notices = func() []string { return n.latestConfig().Notices }
 	if n.rocketmq != nil {
 		n.shareSettings()
 		o.Cluster = n.clusterOptions()

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
@@ -25,8 +24,7 @@ func (n *Node) addProblemSources() {
 	}
 }
 
-func (n *Node) configurationProblems() []health.Problem {
-	all := slices.Clone(n.cfg.Risks)
+func (n *Node) configurationProblems() (all []health.Problem) {
 	if keys := n.auth.keySet; keys != nil {
 		if err := keys.Err(); err != nil {
 			all = append(all, health.TokenKeysUnavailable.New("failed to fetch jwtKeysUrl").WithCause(err.Error()))

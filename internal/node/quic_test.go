@@ -131,7 +131,7 @@ func TestQUICConfiguration(t *testing.T) {
 		{"enableQuic=true sslCaCertFile=missing", "", "starting without QUIC"},
 		{"enableQuic=true sslCaCertFile=ca sslCrlFile=missing", "", "starting without QUIC"},
 		{"enableQuic=true enableTlsServer=true sslCaCertFile=missing", "", "invalid configuration"},
-		{"enableQuic=true needClientAuth=true", "", "starting without QUIC"},
+		{"enableQuic=true needClientAuth=true", "", "set sslCaCertFile"},
 		{"enableQuic=true listener.quic.port=1884", "", "rename it"},
 		{named + "listener.q.port=1883 proxyProtocolTrustedIPs=10.0.0.1", "1883", ""},
 		{named + "listener.q.port=1 enableQuic=true quicPort=1", "1", "are both 1"},

@@ -237,12 +237,19 @@ func TestHookAdviceHelps(t *testing.T) {
 	plain, secure, device := start(nil), serve(root.Issue("hook")), root.Issue("broker")
 	named := serve(root.Issue("hook", func(c *certtest.Cert) { c.IPAddresses = nil }))
 	mutual := start(&tls.Config{Certificates: device.Pair(), ClientCAs: root.Pool(), ClientAuth: tls.RequireAndVerifyClientCert})
-	url := func(prefix string) func(*installation) { return setKey("httpLoginUrl", prefix+"/user") }
+	url := func(prefix string) func(*installation) {
+		return func(in *installation) {
+			in.keys["httpLoginUrl"], in.keys["httpCaFile"] = prefix+"/user", "ca"
+			if strings.HasPrefix(prefix, "http:") {
+				delete(in.keys, "httpCaFile")
+			}
+		}
+	}
 	https := func(addr string) func(*installation) { return url("https://" + addr + "/auth") }
 	working := url("http://" + plain + "/auth")
 	checkMistakes(t, installation{
 		keys: map[string]string{
-			"httpPreset": "rabbitmq", "httpMethod": "GET", "httpLoginUrl": "http://" + plain + "/auth/user", "httpCaFile": "ca",
+			"httpPreset": "rabbitmq", "httpMethod": "GET", "httpLoginUrl": "http://" + plain + "/auth/user",
 		},
 		files: map[string]string{"ca": certtest.PEM(root), "c": certtest.PEM(device), "k": device.KeyPEM()},
 	}, []mistake{

@@ -89,7 +89,7 @@ func TestValidationWarnings(t *testing.T) {
 		"every user of this machine can read":          {"passwordFile=passwords"},
 		"has no users: add one with rocketmqtt passwd": {"passwordFile=empty"},
 		"broken:3: the password is not hashed":         {"passwordFile=broken"},
-		`acl:1: "ann # note": the comment is part`:     {"listener.a.port=1", "listener.a.aclFile=acl"},
+		`acl:1: "ann # note": the comment is part`:     {"listener.a.port=1883", "mqttWsPort=off", "listener.a.aclFile=acl"},
 		"a secret of 6 bytes can be brute-forced":      {"jwtSecretFile=short"},
 	} {
 		_, r := mustLoad(t, config.Options{ConfDir: conf, Set: set})

@@ -17,11 +17,11 @@ func (t *translator) translateTLS(prefix string, l *block) {
 		if !required.isTrue() {
 			required = entry{}
 		}
-		if e := cmp.Or(cert, key, ca, required); e.value != "" {
-			t.fail(e, "the listener needs both certfile and keyfile, or it would accept connections without TLS")
+		others := cmp.Or(l.get("crlfile"), l.get("tls_version"), l.get("ciphers"), l.get("ciphers_tls1.3"), identityOf(l))
+		if e := cmp.Or(cert, key, ca, required, others); e.value != "" {
+			t.fail(e, "the listener needs both certfile and keyfile, or it would accept connections without TLS; "+
+				"add them, or move the line below the listener that has them")
 		}
-		t.warnUnused(l, []string{"ciphers", "ciphers_tls1.3", "crlfile", "tls_version", identityOf(l).name},
-			"the listener does not use TLS", "move the line to a listener that has certfile")
 		return
 	}
 	if e := l.get("tls_version"); e.value != "" {
@@ -56,7 +56,7 @@ func (t *translator) translateProxyCertificates(prefix string, l *block) {
 	if e := l.get("use_subject_as_username"); e.isTrue() {
 		t.fail(e, "a PROXY header carries only the common name; replace the line with use_identity_as_username true")
 	}
-	t.warnUnused(l, []string{"cafile", "capath", "ciphers", "ciphers_tls1.3", "crlfile", "tls_version"},
+	t.bypassAll(l, []string{"cafile", "capath", "ciphers", "ciphers_tls1.3", "crlfile", "tls_version"},
 		"the load balancer terminates TLS", "configure it there, and remove the line")
 }
 
@@ -73,7 +73,7 @@ func (t *translator) translateCAs(prefix string, l *block) {
 		if ca.value != "" {
 			t.set(prefix+"caForChainOnly", "true", cmp.Or(required.from, fromDefault))
 		}
-		t.warnUnused(l, []string{"crlfile"}, "require_certificate is not true", "add require_certificate true")
+		t.bypassAll(l, []string{"crlfile"}, "require_certificate is not true", "add require_certificate true")
 		return
 	}
 	if ca.value == "" {

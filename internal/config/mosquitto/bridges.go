@@ -16,6 +16,9 @@ func (t *translator) beginBridge(at *position, e entry) {
 	if i := slices.IndexFunc(t.bridges, func(b *block) bool { return b.head.value == e.value }); i >= 0 {
 		t.fail(e, "the name is already used at %s", t.bridges[i].head.from)
 	}
+	if len(t.bridges) >= config.MaxSections {
+		t.fail(e, "a configuration may have at most %d bridges", config.MaxSections)
+	}
 	at.bridge = newBlock(e)
 	t.bridges = append(t.bridges, at.bridge)
 }
@@ -54,7 +57,7 @@ func (t *translator) translateBridges() {
 		}
 		if e := b.get("remote_password"); e.value != "" && !b.has("remote_username") &&
 			b.get("bridge_protocol_version").value != "mqttv50" {
-			t.warnUnused(b, []string{"remote_password"}, "remote_username is missing", "add that line")
+			t.bypassAll(b, []string{"remote_password"}, "remote_username is missing", "add that line")
 			delete(b.entries, "remote_password")
 		}
 		if e := b.get("bridge_tls_version"); e.value == "tlsv1" || e.value == "tlsv1.1" {
@@ -88,8 +91,8 @@ func (t *translator) translateTopics(prefix string, lines []entry) {
 
 	exclusions := config.DescribeExclusions(topics, "topic ")
 	for i, e := range lines {
-		if text := exclusions[i]; text != "" {
-			t.report(e, true, "%s", text)
+		if x, ok := exclusions[i]; ok {
+			t.report(e, x.Leaks, x.Text)
 		}
 	}
 }

@@ -33,7 +33,6 @@ type directive struct {
 	treatment treatment
 	accepted  []string // values of an ignored or rejected directive that match our behavior
 	note      string   // how it is translated, why it is ignored, or what to do instead
-	sensitive bool     // a global directive that affects security, so misspelling it is an error
 
 	// These fields decide whether and how an unused line is reported.
 	neutral   string // a value that asks for nothing
@@ -68,7 +67,7 @@ func combined(names string, s syntax, note string) directive {
 
 // structural declares a directive that changes how the lines after it are read.
 func structural(names string, s syntax, begin func(*translator, *position, entry), note string) directive {
-	return directive{names: strings.Fields(names), syntax: s, begin: begin, note: note, sensitive: true}
+	return directive{names: strings.Fields(names), syntax: s, begin: begin, note: note}
 }
 
 func ignore(names string, s syntax, why string, accepted ...string) directive {
@@ -76,12 +75,10 @@ func ignore(names string, s syntax, why string, accepted ...string) directive {
 }
 
 func reject(names string, s syntax, remedy string, accepted ...string) directive {
-	return directive{names: strings.Fields(names), syntax: s, treatment: rejected, note: remedy, accepted: accepted, sensitive: true}
+	return directive{names: strings.Fields(names), syntax: s, treatment: rejected, note: remedy, accepted: accepted}
 }
 
 func (d directive) withDefault(value string) directive { d.fallback = value; return d }
-
-func (d directive) guarding() directive { d.sensitive = true; return d }
 
 // anyValue stands for every value of a directive.
 const anyValue = "*"
@@ -123,20 +120,20 @@ func generalDirectives() []directive {
 		structural("include_dir", path, (*translator).include, "Reads the directory's `.conf` files in mosquitto's order."),
 		structural("per_listener_settings", boolean, (*translator).setPerListener,
 			"Makes the security options apply to one listener.").protection(),
-		combined("port", number, "The port of the default listener.").guarding(),
-		combined("bind_address", text, "The address of the default listener.").guarding(),
+		combined("port", number, "The port of the default listener."),
+		combined("bind_address", text, "The address of the default listener."),
 		combined("persistence retained_persistence", boolean, "`persistence`"),
 		combined("persistence_location", text,
 			"`dataDir` is the directory `rocketmqtt-data` in this location. `MOSQUITTO_PERSISTENCE_LOCATION` overrides it."),
 		combined("persistence_file", text, "A name other than `mosquitto.db` is appended to `dataDir`."),
 		direct("persistent_client_expiration", word, "maxSessionExpiry", expiration, "`2m` is two months.").withDefault("0"),
 		direct("pid_file", path, "pidFile", nil, ""),
-		direct("user", text, "runAsUser", nil, "").withDefault("auto").guarding(),
+		direct("user", text, "runAsUser", nil, "").withDefault("auto"),
 		direct("retain_available", boolean, "retainAvailable", nil, ""),
 		direct("sys_interval", number, "sysInterval", seconds(0), ""),
-		direct("clientid_prefixes", text, "requiredClientIdPrefix", nil, "").guarding(),
+		direct("clientid_prefixes", text, "requiredClientIdPrefix", nil, ""),
 		combined("check_retain_source", boolean,
-			"`true` stops the start if there is an ACL file; see [What differs](#what-differs).").guarding().protection(),
+			"`true` stops the start if there is an ACL file; see [What differs](#what-differs).").protection(),
 		ignore("autosave_interval autosave_on_changes", word, "with persistence, each message is on disk before it is acknowledged"),
 		ignore("allow_duplicate_messages", boolean, "a client with overlapping subscriptions receives each message once", "false"),
 		ignore("queue_qos0_messages", boolean, "QoS 0 messages are not queued for offline clients", "false"),
@@ -233,7 +230,7 @@ func listenerDirectives() []directive {
 
 func tlsDirectives() []directive {
 	return []directive{
-		direct("certfile", path, "certFile", nil, ""),
+		direct("certfile", path, "certFile", nil, "").restricting(anyValue),
 		direct("keyfile", path, "keyFile", nil, ""),
 		combined("require_certificate", boolean,
 			"`requireCertificate`. With `enable_proxy_protocol 2` and no `certfile`, also `proxyProtocolCertificates`.").protection(),
@@ -242,8 +239,8 @@ func tlsDirectives() []directive {
 		combined("crlfile", path, "`crlFile`, if certificates are required.").restricting(anyValue),
 		combined("use_identity_as_username", boolean, "`login=certificate` and `certificateUser=commonName`").protection(),
 		combined("use_subject_as_username", boolean, "`login=certificate` and `certificateUser=subject`").protection(),
-		combined("tls_version", word, "`tlsMinVersion`"),
-		combined("ciphers", text, "`ciphers`"),
+		combined("tls_version", word, "`tlsMinVersion`").restricting("tlsv1.3"),
+		combined("ciphers", text, "`ciphers`").restricting(anyValue),
 		combined("ciphers_tls1.3", text, "Stops the start unless it lists both AES-GCM suites and ChaCha20."),
 		ignore("dhparamfile", line, "only elliptic curves are used for Diffie-Hellman key exchange"),
 		ignore("disable_client_cert_date_checks", boolean, "expired client certificates are always refused", "false"),
@@ -298,7 +295,7 @@ func bridgeTLSDirectives() []directive {
 		direct("bridge_insecure", boolean, "insecure", nil, "").restricting("false"),
 		direct("bridge_alpn", text, "alpn", nil, ""),
 		direct("bridge_tls_version", word, "tlsVersion", oneOf("tlsv1.3", "1.3", "tlsv1.2", "1.2", "tlsv1.1", "1.2", "tlsv1", "1.2"),
-			"At least 1.2."),
+			"At least 1.2.").restricting("tlsv1.3"),
 		combined("bridge_tls_use_os_certs", boolean, "Each `address` begins with `mqtts://`.").protection(),
 		reject("bridge_psk bridge_identity", line, "use certificates or passwords instead of TLS-PSK"),
 		reject("bridge_require_ocsp", boolean, "remove the line to connect without checking for revocation", "false"),

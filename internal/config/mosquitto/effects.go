@@ -3,10 +3,7 @@ package mosquitto
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
 // Every line either takes effect or is reported. The parser tracks each line that it keeps, and the
@@ -61,28 +58,24 @@ func (t *translator) explain(e entry, c cause) {
 	}
 }
 
-// warnUnused warns about the lines of a block that have one of the names. If a line that restricts
-// access turns out to be unused, reportUnused replaces its warning, so that status shows it too.
-func (t *translator) warnUnused(b *block, names []string, why, remedy string) {
+// bypassAll is like bypass, for the lines of a block that have one of the names. mosquitto does not
+// use these lines either.
+func (t *translator) bypassAll(b *block, names []string, why, remedy string) {
 	for _, name := range names {
-		if !b.has(name) {
-			continue
-		}
-		text := fmt.Sprintf("has no effect, as in mosquitto, because %s; %s", why, remedy)
-		t.warn(b.get(name), "%s", text)
 		for _, e := range b.entries[name] {
-			if t.directives[name].isRestriction(e) {
-				t.explain(e, cause{text: text})
-			} else if e == b.get(name) {
-				t.use(e)
-			}
+			t.explain(e, cause{text: fmt.Sprintf("has no effect, as in mosquitto, because %s; %s", why, remedy)})
 		}
 	}
 }
 
-// report reports a line that does not do what its author expects.
-func (t *translator) report(e entry, access bool, format string, args ...any) {
-	t.Ineffective = append(t.Ineffective, config.Ineffective{Text: e.describe(format, args...), Access: access})
+// report reports a line that does not do what its author expects. That is an error if the broker
+// would be more open than the line says.
+func (t *translator) report(e entry, leavesOpen bool, text string) {
+	if leavesOpen {
+		t.fail(e, "%s", text)
+	} else {
+		t.warn(e, "%s", text)
+	}
 }
 
 // reportExtraWords reports a line whose value has more than n words.
@@ -94,7 +87,7 @@ func (t *translator) reportExtraWords(e entry, n int) {
 	if t.directives[e.name].isList {
 		remedy = "give each value a line of its own"
 	}
-	t.report(e, false, "what follows word %d of the value is ignored, as in mosquitto; %s", n, remedy)
+	t.warn(e, "what follows word %d of the value is ignored, as in mosquitto; %s", n, remedy)
 }
 
 // reportUnused reports the tracked lines that the translation has not used.
@@ -117,8 +110,7 @@ func (t *translator) reportUnused() {
 		default:
 			c.text = "has no effect; remove the line"
 		}
-		t.Warnings = slices.DeleteFunc(t.Warnings, func(w string) bool { return w == l.describe("%s", c.text) })
-		t.report(l.entry, l.restricts && !c.harmless, "%s", c.text)
+		t.report(l.entry, l.restricts && !c.harmless, c.text)
 		t.use(l.entry) // a file may be included twice
 	}
 }

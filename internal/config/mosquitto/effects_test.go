@@ -49,11 +49,8 @@ func outcomeOf(t *testing.T, lines ...string) outcome {
 	t.Helper()
 	got, err := translateLines(strings.Join(lines, "|"), Flags{})
 	messages := append([]string{fmt.Sprint(err)}, got.Warnings...)
-	for _, i := range got.Ineffective {
-		messages = append(messages, i.Text)
-		if strings.HasSuffix(i.Text, unexplained) {
-			t.Errorf("%s: no cause is given: %s", lines, i.Text)
-		}
+	if slices.ContainsFunc(messages, func(text string) bool { return strings.Contains(text, unexplained) }) {
+		t.Errorf("%s: no cause is given: %s", lines, messages)
 	}
 	return outcome{settingsOf(got), strings.Join(messages, "\n") + "\n"}
 }
@@ -120,7 +117,7 @@ func positions(lines int) (all []int) {
 	return all
 }
 
-// In want, reports are separated by |. Each has the number of the line, a ! if it concerns access,
+// In want, reports are separated by |. Each has the number of the line, a ! if it stops the start,
 // and a part of its text.
 func TestIneffectiveLines(t *testing.T) {
 	const pwPlugin = "plugin_load p mosquitto_password_file.so|plugin_opt_password_file /p|"
@@ -131,10 +128,11 @@ func TestIneffectiveLines(t *testing.T) {
 		open + "max_qos 1|maximum_qos 0|max_qos 1":                               "4 max_qos at m.conf:5 replaces it",
 		withTLS + "require_certificate true|require_certificate false":           "5! replaces it",
 		"per_listener_settings true|per_listener_settings false":                 "1! replaces it",
-		"persistence false|plugin mosquitto_persist_sqlite.so|plugin_opt_sync 1": "1 m.conf:2 replaces it|3 does not use it",
+		"persistence false|plugin mosquitto_persist_sqlite.so|plugin_opt_sync 1": "2 built-in store|1 m.conf:2 replaces it|3 does not use it",
 
-		aclPlugin + "plugin_opt_acl_file /b|" + open + "plugin_use a":     "2! load the plugin once for each file",
-		aclPlugin + "plugin_opt_password s3cret|" + open + "plugin_use a": "3! belongs to plugin_load at m.conf:1",
+		aclPlugin + "plugin_opt_acl_file /b|" + open + "plugin_use a":      "2! load the plugin once for each file",
+		aclPlugin + "plugin_opt_password s3cret|" + open + "plugin_use a":  "3 belongs to plugin_load at m.conf:1",
+		aclPlugin + "plugin_opt_password_file /p|" + open + "plugin_use a": "3! belongs to plugin_load at m.conf:1",
 		aclPlugin + open: "1! add 'plugin_use a'",
 		aclPlugin + aclPlugin + open + "plugin_use a":                        "3! has the same name",
 		aclPlugin + open + "plugin_use a|plugin_use a":                       "",
@@ -147,14 +145,16 @@ func TestIneffectiveLines(t *testing.T) {
 		"allow_anonymous false|listener 1883|listener_allow_anonymous true": "1! listener_allow_anonymous true at m.conf:3",
 		open + "auto_id_prefix a|listener_auto_id_prefix b":                 "3 overrides it",
 		"per_listener_settings true|acl_file /a|" + open:                    "2! move it below the listener line",
-		open + "use_identity_as_username true":                              "3! does not use TLS",
+		open + "use_identity_as_username true":                              "3! without TLS",
 		withTLS + "crlfile /r":                                              "5! add require_certificate true",
-		open + "listener 8080|protocol http_api|require_certificate true":   "5 the listener at m.conf:3 is skipped",
+		open + "listener 8080|protocol http_api|require_certificate true":   "4 is skipped|5 the listener at m.conf:3 is skipped",
 		open + "enable_proxy_protocol 0":                                    "3! turns the PROXY protocol on",
-		"listener 1883 localhost|bind_interface none0":                      "1! bind_interface at m.conf:2",
+		"listener 1883 localhost|bind_interface none0":                      "2 waits for it|1! bind_interface at m.conf:2",
 		"listener 1883 ::1|socket_domain ipv4":                              "2 the address of listener at m.conf:1",
 		"listener 1883 127.0.0.1 ::1|log_type error warning":                "1 a line of its own|2 a line of its own",
 		"max_packet_size 2000 KB # c":                                       "1 remove the rest",
+
+		"per_listener_settings true|allow_anonymous false|listener 1883|password_file /p": "2 move it below",
 
 		"persistence_file a.db":                                       "1 set persistence true",
 		"log_dest stdout|log_dest none":                               "1 log_dest at m.conf:2 overrides it",
@@ -169,28 +169,30 @@ func TestIneffectiveLines(t *testing.T) {
 		"password_file /p|allow_anonymous true|listener 1883|" + identity:                              "",
 		"allow_anonymous false|listener 1883|listener 1884|listener_allow_anonymous true":              "",
 		open + "listener_allow_anonymous true|require_certificate false|socket_domain ipv4":            "",
-		"per_listener_settings true|allow_anonymous false|listener 1883|password_file /p":              "",
 		"log_dest none|log_dest stdout|log_dest stdout|log_type none|log_type all|log_type error":      "",
 		bridged + "topic a in|notifications true|notifications_local_only false|bridge_insecure false": "",
 		// Debian's file, and that of Home Assistant's add-on without its plugin
 		"pid_file /r/m.pid|persistence true|persistence_location /v/|log_dest file /l/m.log|" + open: "",
 		"protocol mqtt|user root|log_dest stdout|log_type error|log_type warning|log_type notice|log_type information|" +
 			"log_timestamp_format %H:%M %S|persistence true|persistence_location /data/|password_file /p|listener 1883|protocol mqtt|" +
-			"listener 8884|protocol websockets|cafile /c|certfile /c|keyfile /k|require_certificate false": "",
+			"listener 8884|protocol websockets|cafile /c|certfile /c|keyfile /k|require_certificate false": "8 RFC 3339|1 move it below",
 	} {
 		got, err := translateLines(lines, Flags{})
+		var reports []string
+		for _, text := range got.Warnings {
+			reports = append(reports, strings.Replace(text, ": ", " ", 1))
+		}
 		if err != nil {
-			t.Errorf("%s: %v", lines, err)
-			continue
+			for _, text := range strings.Split(err.Error(), "\n")[1:] {
+				reports = append(reports, strings.Replace(text, ": ", "! ", 1))
+			}
 		}
 		wanted := strings.FieldsFunc(want, func(r rune) bool { return r == '|' })
-		if !slices.EqualFunc(got.Ineffective, wanted, func(i config.Ineffective, want string) bool {
+		if !slices.EqualFunc(reports, wanted, func(report, want string) bool {
 			head, part, _ := strings.Cut(want, " ")
-			number, access := strings.CutSuffix(head, "!")
-			return strings.HasPrefix(i.Text, "m.conf:"+number+": ") && strings.Contains(i.Text, part) && i.Access == access &&
-				!strings.Contains(i.Text, "s3cret")
+			return strings.HasPrefix(report, "m.conf:"+head+" ") && strings.Contains(report, part) && !strings.Contains(report, "s3cret")
 		}) {
-			t.Errorf("%s:\ngot  %+v\nwant %q", lines, got.Ineffective, wanted)
+			t.Errorf("%s:\ngot  %q\nwant %q", lines, reports, wanted)
 		}
 	}
 }
@@ -202,12 +204,19 @@ func TestReplacementAcrossFiles(t *testing.T) {
 	for _, text := range got.Overridden {
 		line, cause, _ := strings.Cut(text, ": max_keepalive: ")
 		lines = append(lines, line)
-		if cause != "is overridden by max_keepalive at /d/B.conf:1" || got.Ineffective != nil {
-			t.Errorf("got %s, and %v", text, got.Ineffective)
+		if cause != "is overridden by max_keepalive at /d/B.conf:1" || strings.Contains(fmt.Sprint(got.Warnings), "max_keepalive") {
+			t.Errorf("got %s, and %v", text, got.Warnings)
 		}
 	}
 	if !slices.Equal(lines, []string{"m.conf:1", "/d/A.conf:1", "/d/a.conf:1"}) {
 		t.Errorf("got %q", lines)
+	}
+}
+
+func TestNestedIncludeMayHideRestrictions(t *testing.T) {
+	_, err := translate("m.conf", Flags{}, memoryFiles{"m.conf": "include_dir /d", "/d/a.conf": "include_dir /e", "/e/a.conf": "acl_file /a"})
+	if err == nil || !strings.Contains(err.Error(), "/d/a.conf:1: include_dir: has no effect") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -220,8 +229,8 @@ func TestFlagsThatOverrideLines(t *testing.T) {
 		"because " + PersistenceVariable + " replaces it":          {PersistenceLocation: "/b"},
 	} {
 		got, err := translateLines(lines, flags)
-		if err != nil || !strings.Contains(fmt.Sprint(got.Ineffective), want) {
-			t.Errorf("got %v and %v, want %q", got.Ineffective, err, want)
+		if err != nil || !strings.Contains(fmt.Sprint(got.Warnings), want) {
+			t.Errorf("got %v and %v, want %q", got.Warnings, err, want)
 		}
 	}
 }
@@ -230,7 +239,6 @@ func TestFlagsThatOverrideLines(t *testing.T) {
 func TestLinesWithoutPrerequisite(t *testing.T) {
 	for lines, want := range map[string]string{
 		bridged + "threshold 5":                                    "(m.conf:4) has no effect because bridge.b.startType",
-		bridged + "bridge_tls_version tlsv1.3":                     "(m.conf:4) has no effect because bridge.b.address",
 		withTLS + "tls_version tlsv1.3|ciphers HIGH":               "(m.conf:6) has no effect because listener.1883.tlsMinVersion",
 		open + "allow_zero_length_clientid false|auto_id_prefix a": "(m.conf:4) has no effect because listener.1883.allowEmptyClientId",
 		"log_facility 3":                                           "(m.conf:1) has no effect because logDestinations",
@@ -244,6 +252,17 @@ func TestLinesWithoutPrerequisite(t *testing.T) {
 		warnings := strings.Join(report.Warnings, "\n")
 		if err != nil || !strings.Contains(warnings, want) || (want == "" && warnings != "") {
 			t.Errorf("%s: got %q and %v, want %q", lines, warnings, err, want)
+		}
+	}
+}
+
+func TestBridgeThatAsksForTLSNeedsIt(t *testing.T) {
+	for _, line := range []string{"bridge_tls_version tlsv1.2", "bridge_alpn mqtt", "bridge_insecure true"} {
+		got, err := translateLines(bridged+line, Flags{})
+		testutil.Must(t, err)
+		_, _, err = config.Load(config.Options{Base: got.Settings})
+		if err == nil || !strings.Contains(err.Error(), "(m.conf:4) is set: add 'bridge_cafile FILE'") {
+			t.Errorf("%s: %v", line, err)
 		}
 	}
 }

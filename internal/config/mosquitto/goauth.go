@@ -40,6 +40,7 @@ func (t *translator) replaceGoAuth(p *plugin) (steps []string) {
 	// The plugin allows what any backend allows, but we would allow only what both of them do.
 	if acl := cmp.Or(option("files_acl_path"), option("acl_path")); hasFiles && !hasHTTP && acl != "" {
 		steps = append(steps, "add 'acl_file "+acl+"'")
+		steps = append(steps, t.adaptGoAuthACL(acl)...)
 	}
 	steps = append(steps, t.refuseAnonymous(p)...)
 	if hasHTTP {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -18,6 +19,9 @@ const defaultPort = "1883"
 
 // beginListener handles "listener PORT [HOST]" and "listener 0 SOCKET".
 func (t *translator) beginListener(at *position, e entry) {
+	if len(t.listeners) >= config.MaxSections {
+		t.fail(e, "a configuration may have at most %d listeners", config.MaxSections)
+	}
 	at.listener = newBlock(e)
 	t.listeners = append(t.listeners, at.listener)
 	t.reportExtraWords(e, 2)
@@ -103,10 +107,12 @@ func (t *translator) listenersInUse() (all []*block, localOnly bool) {
 	}
 	l.head = cmp.Or(port, address, opensDefaultListener(l))
 	if l.head.value == "" {
-		// Listeners refuse anonymous clients by default, so the warning is enough for this line.
-		t.use(l.get("allow_anonymous"))
-		t.warnUnused(l, l.names(), "it precedes the first listener line of its file, and there is no default listener",
+		t.bypassAll(l, l.names(), "it precedes the first listener line of its file, and there is no default listener",
 			"move it below the listener line that it is meant for")
+		// Listeners refuse anonymous clients by default.
+		if from := l.get("allow_anonymous").from; from != "" {
+			t.causes[from] = cause{text: t.causes[from].text, harmless: true}
+		}
 		return t.listeners, false
 	}
 	if port.value != "" && (atoi(port.value) < 1 || atoi(port.value) > math.MaxUint16) {
@@ -154,7 +160,7 @@ func opensDefaultListener(l *block) entry {
 // of the default listener, and nothing else.
 func (t *translator) localListeners() (all []*block) {
 	isSecurity := func(name string) bool { return t.directives[name].scope == security }
-	t.warnUnused(t.defaultListener, slices.DeleteFunc(t.defaultListener.names(), isSecurity), "the file has no listener or port line",
+	t.bypassAll(t.defaultListener, slices.DeleteFunc(t.defaultListener.names(), isSecurity), "the file has no listener or port line",
 		"add a line such as listener 1883 localhost above it")
 	ports := []entry{{value: defaultPort, from: fromDefault}}
 	if len(t.flags.Ports) > 0 {
@@ -176,7 +182,7 @@ func (t *translator) localListeners() (all []*block) {
 func (t *translator) translateAddress(prefix string, l *block) {
 	if e := l.get("socket"); e.value != "" {
 		t.set(prefix+"socket", e.value, e.from)
-		t.warnUnused(l, []string{"bind_interface", "socket_domain"}, "the listener is a Unix socket", "remove the line")
+		t.bypassAll(l, []string{"bind_interface", "socket_domain"}, "the listener is a Unix socket", "remove the line")
 		return
 	}
 	port, host, domain, device := l.get("port"), l.get("bind_address"), l.get("socket_domain"), l.get("bind_interface")
@@ -213,7 +219,7 @@ func (t *translator) checkAddressLines(l *block, address netip.Addr) {
 	isName := host.value != "" && !address.IsValid()
 	t.use(host)
 	if isName && device.value != "" {
-		t.report(host, true, "the host name has no effect, because %s overrides it; keep only one of them", device.mention())
+		t.fail(host, "the host name has no effect, because %s overrides it; keep only one of them", device.mention())
 	}
 
 	contradicts := address.IsValid() && address.Is4() != (domain.value == "ipv4")
@@ -252,7 +258,7 @@ func (t *translator) interfaceHosts(device entry, family string, only netip.Addr
 func (t *translator) translateProtocol(prefix string, l *block) {
 	switch e := l.get("protocol"); e.value {
 	case "", "mqtt":
-		t.warnUnused(l, []string{"websockets_origin"}, "the listener does not use WebSocket",
+		t.bypassAll(l, []string{"websockets_origin"}, "the listener does not use WebSocket",
 			"move the line to a listener that has protocol websockets")
 	case "websockets":
 		t.set(prefix+"protocol", "websocket", e.from)
@@ -268,7 +274,7 @@ func (t *translator) translateProtocol(prefix string, l *block) {
 	if e := l.get("enable_proxy_protocol"); e.value != "" {
 		t.set(prefix+"proxyProtocolTrustedIPs", "0.0.0.0/0,::/0", e.from)
 		if atoi(e.value) <= 0 {
-			t.report(e, true, "every value turns the PROXY protocol on, so a client can claim any address; to turn it off, remove the line")
+			t.fail(e, "every value turns the PROXY protocol on, so a client can claim any address; to turn it off, remove the line")
 		}
 	}
 	versions := l.get("accept_protocol_versions")

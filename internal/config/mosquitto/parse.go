@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -118,21 +119,14 @@ func (t *translator) parseFile(path string, main bool) {
 			continue
 		}
 		e := entry{name: name, value: rest, from: fmt.Sprintf("%s:%d", path, i+1)}
-		if len(t.errs)+len(t.Warnings) >= maxProblems {
+		if len(t.errs) >= maxProblems {
 			t.fail(entry{from: e.from}, "too many problems; is this a mosquitto.conf?")
 			return
 		}
-		failures := len(t.errs)
-		if name[0] != '#' {
-			t.parseLine(at, e)
-		}
-		switch {
-		case misread == nil:
-		case len(t.errs) > failures: // the other errors are only its symptoms
-			t.errs = t.errs[:failures]
+		if misread != nil { // it may hide a directive
 			t.fail(entry{from: e.from}, "%v", misread)
-		default:
-			t.warn(entry{from: e.from}, "%v", misread)
+		} else {
+			t.parseLine(at, e)
 		}
 	}
 }
@@ -161,7 +155,7 @@ func (t *translator) parseLine(at *position, e entry) {
 	d := t.directives[pluginOption.ReplaceAllString(e.name, "${1}*")]
 	switch {
 	case d == nil:
-		t.reportUnknown(e)
+		t.rejectUnknown(e)
 		return
 	case e.value == "":
 		t.fail(e, "the value is missing")
@@ -231,7 +225,9 @@ func (t *translator) setPerListener(_ *position, e entry) {
 
 func (t *translator) include(at *position, e entry) {
 	if !at.main {
-		t.warn(e, "ignored, because only the main file can include others, as in mosquitto; move the line there")
+		// A copy of the main file names its own directory, so no file is left out.
+		leavesOut := fsutil.Abs(e.value) != fsutil.Abs(filepath.Dir(e.from))
+		t.report(e, leavesOut, "has no effect, because only the main file can include others, as in mosquitto; move the line there")
 		return
 	}
 	names, err := t.files.list(e.value)
@@ -264,12 +260,10 @@ func compareFileNames(a, b string) int {
 var (
 	pluginOption  = regexp.MustCompile(`^((?:plugin|auth)_opt_).+`)
 	directiveName = regexp.MustCompile(`^[a-z][a-z0-9_.-]{1,48}$`)
-	securityWord  = regexp.MustCompile(`(?i)acl|anonym|auth|allow|cert|cipher|deny|login|passw|plugin|psk|require|secur|ssl|tls`)
 )
 
-// reportUnknown reports a line that no version of mosquitto accepts. It is an error if the line
-// may be about security, or if it is not in mosquitto's syntax at all.
-func (t *translator) reportUnknown(e entry) {
+// rejectUnknown rejects a line that no version of mosquitto accepts.
+func (t *translator) rejectUnknown(e entry) {
 	if !directiveName.MatchString(e.name) || e.value == "" {
 		// The text is not shown, because it may be a secret that was wrapped onto its own line.
 		t.fail(entry{from: e.from}, "want a mosquitto directive in lowercase, a space and a value")
@@ -279,16 +273,9 @@ func (t *translator) reportUnknown(e entry) {
 	for _, d := range directives() {
 		names = append(names, d.names...)
 	}
-	hint, sensitive := "", securityWord.MatchString(e.name)
+	remedy := "remove the line"
 	if nearest := config.Nearest(e.name, names); nearest != "" {
-		hint = "; did you mean " + nearest + "?"
-		d := t.directives[nearest]
-		// A lost listener or connection line would attach the lines after it to another block.
-		sensitive = sensitive || (d.scope != global && d.treatment != ignored) || d.sensitive
+		remedy = "did you mean " + nearest + "?"
 	}
-	if sensitive {
-		t.fail(e, "unknown directive, which may affect security%s", hint)
-		return
-	}
-	t.warn(e, "ignored, because the directive is unknown%s", hint)
+	t.fail(e, "unknown directive; %s", remedy)
 }

@@ -61,7 +61,7 @@ func (t *translator) setPluginOption(at *position, e entry) {
 	}
 	_, option, _ := strings.Cut(e.name, "_opt_")
 	d := &directive{names: []string{option}}
-	if securityWord.MatchString(option) {
+	if option == "acl_file" || option == "password_file" {
 		d.restricts = anyValue
 	}
 	t.track(at.plugin.options, d, e)

@@ -37,10 +37,9 @@ type Translation struct {
 	Path     string           // of the main file
 	Settings []config.Setting // each key appears once, and paths are absolute
 
-	// Warnings and Ineffective describe the lines that have no effect, or not their full effect.
-	// Too many Warnings are an error, so a new kind of report belongs in Ineffective.
-	Warnings    []string
-	Ineffective []config.Ineffective
+	// Warnings describes the lines that have no effect, or not their full effect. Such a line is an
+	// error instead if the broker would be more open than it says.
+	Warnings []string
 	// Overridden describes the lines that a later file replaces, unless they restrict access.
 	Overridden []string
 
@@ -101,12 +100,14 @@ func translate(path string, flags Flags, from files) (*Translation, error) {
 		t.translateBridges()
 	}
 	t.rejectGoAuth()
+	if len(t.errs) == 0 {
+		t.reportUnused()
+	}
 	if len(t.errs) > 0 {
 		t.translatePersistence() // commands still have to find a running broker
 		failed := &Translation{Path: path, Warnings: t.Warnings, DataDir: t.DataDir}
 		return failed, fmt.Errorf("%w:\n%w", config.ErrInvalid, errors.Join(t.errs...))
 	}
-	t.reportUnused()
 	return &t.Translation, nil
 }
 

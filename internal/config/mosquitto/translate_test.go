@@ -96,10 +96,9 @@ func TestTranslation(t *testing.T) {
 		},
 		{open + "password_file /p|listener 1884|listener_allow_anonymous false", "L.login=file,anonymous|listener.1884.login=file", ""},
 		{withTLS + "cafile /a|tls_version tlsv1.3", "L.certFile=/c|L.caFile=/a|L.caForChainOnly=true|L.tlsMinVersion=1.3", ""},
-		{withTLS + "crlfile /r", "L.crlFile=", "require_certificate is not true"},
 		{
 			withTLS + "capath /a|require_certificate true|use_subject_as_username true",
-			"L.caDir=/a|L.login=certificate|L.certificateUser=subject|L.allowAnonymous=", "",
+			"L.caDir=/a|L.login=certificate|L.certificateUser=subject|L.allowAnonymous=", "admits only clients with a certificate",
 		},
 		{"persistent_client_expiration 2m", "maxSessionExpiry=60d", ""},
 		{"persistent_client_expiration 3h", "maxSessionExpiry=10800s", ""},
@@ -118,7 +117,7 @@ func TestTranslation(t *testing.T) {
 			"log_dest stdout|log_dest file /l og|log_dest stdout|log_facility 5",
 			"logDestinations=stdout,file|logFile=/l og|logFacility=local5", "",
 		},
-		{"log_dest file /l|log_dest none", "logDestinations=none|logFile=", ""},
+		{"log_dest file /l|log_dest none", "logDestinations=none|logFile=", "overrides it"},
 		{"log_dest dlt", "logDestinations=", "dlt is not supported"},
 		{"log_type error|log_type warning|connection_messages false", "logLevel=warn|logConnections=false|logSubscriptions=", ""},
 		{"log_type all|log_type error", "logLevel=debug|logSubscriptions=true", ""},
@@ -134,12 +133,9 @@ func TestTranslation(t *testing.T) {
 			"listener 1883|enable_proxy_protocol 2|require_certificate true|use_identity_as_username true",
 			"L.requireCertificate=true|L.proxyProtocolCertificates=true|L.login=certificate|L.certFile=", "",
 		},
-		{open + "enable_proxy_protocol 2|require_certificate true|cafile /a", "L.requireCertificate=true|L.caFile=", "terminates TLS"},
 		{open + "protocol websockets|websockets_headers_size 40000", "", ""},
-		{open + "websockets_origin https://a", "L.allowedOrigins=", "does not use WebSocket"},
 		{"max_packet_size 100", "maxPacketSizeInByte=1024", "raised to 1024"},
 		{bridged + "bridge_cafile /a|bridge_tls_version tlsv1.1", "B.tlsVersion=1.2", "raised to tlsv1.2"},
-		{"log_timestmp false", "", "did you mean log_timestamp?"},
 		{"plugin_load p /lib/mosquitto_password_file.so|plugin_opt_password_file /p|listener 1883|plugin_use p", "L.passwordFile=/p", ""},
 		{open + "global_plugin /lib/mosquitto_acl_file.so|plugin_opt_acl_file /a", "aclFile=/a", ""},
 		{bridged, "B.topics=# out 0|B.address=host|B.clientId=" + host + ".b", ""},
@@ -169,11 +165,6 @@ func TestTranslation(t *testing.T) {
 		for want := range strings.SplitSeq(strings.NewReplacer("L.", "listener.1883.", "B.", "bridge.b.").Replace(c.want), "|") {
 			if key, value, _ := strings.Cut(want, "="); settings[key] != value {
 				t.Errorf("%s: %s=%s, want %s", c.lines, key, settings[key], value)
-			}
-		}
-		for _, i := range got.Ineffective {
-			if i.Access && c.warning != "" && strings.Contains(i.Text, c.warning) {
-				got.Warnings = append(got.Warnings, i.Text)
 			}
 		}
 		if len(got.Warnings) != min(len(c.warning), 1) || !strings.Contains(strings.Join(got.Warnings, ""), c.warning) {
@@ -207,6 +198,11 @@ func TestErrors(t *testing.T) {
 		open + "enable_proxy_protocol 1|require_certificate 1": "needs both certfile and keyfile",
 		open + "cafile /a":                    "needs both certfile and keyfile",
 		open + "require_certificate true":     "needs both certfile and keyfile",
+		open + "tls_version tlsv1.2":          "m.conf:3: tls_version: the listener needs both certfile and keyfile",
+		open + "websockets_origin https://a":  "does not use WebSocket",
+		"certfile /c|keyfile /k":              "the file has no listener or port line",
+		"log_timestmp false":                  "did you mean log_timestamp?",
+		"only_my_devices true":                "m.conf:1: only_my_devices: unknown directive",
 		open + "accept_protocol_versions 4,5": "cannot refuse MQTT versions",
 
 		withTLS + "require_certificate true":              "set cafile or capath",
@@ -234,8 +230,10 @@ func TestErrors(t *testing.T) {
 		bridged + "bridge_psk s3cret":        "m.conf:4: bridge_psk",
 		bridged + "remote_password a|s3cret": "m.conf:5: want a mosquitto directive",
 		bridged + bridged:                    "already used at m.conf:1",
+		strings.Repeat("listener 1|", 3000):  "m.conf:1001: listener: a configuration may have at most 1000",
 		strings.Repeat("x y|", 1000):         "too many problems",
 
+		open + "enable_proxy_protocol 2|require_certificate true|cafile /a":        "terminates TLS",
 		"plugin /lib/mosquitto_dynamic_security.so|plugin_opt_config_file /d.json": "rocketmqtt import /d.json",
 	} {
 		_, err := translateLines(lines, Flags{})
@@ -245,19 +243,17 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// testdata/directives.txt lists the names that mosquitto 1.6.15, 2.0.22 and 2.1.2 accept.
+// In mosquitto, the directives of the second file are part of its comment.
 func TestLoneCarriageReturns(t *testing.T) {
 	const want = "m.conf:1: a lone carriage return"
-	if _, err := translateLines("listener 1883\rallow_anonymous true\r", Flags{}); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want %q", err, want)
-	}
-	// The directives are part of the comment, as in mosquitto, so they must not open a listener.
-	got, err := translateLines("# site\rlistener 1884\rallow_anonymous true\r", Flags{})
-	if err != nil || !strings.Contains(strings.Join(got.Warnings, "\n"), want) || settingsOf(got)["listener.1884.port"] != "" {
-		t.Errorf("got %+v and %v, want only the warning %q", got, err, want)
+	for _, text := range []string{"listener 1883\rallow_anonymous true\r", "# site\racl_file /a\r"} {
+		if _, err := translateLines(text, Flags{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
 
+// testdata/directives.txt lists the names that mosquitto 1.6.15, 2.0.22 and 2.1.2 accept.
 func TestEveryDirectiveHasOneRow(t *testing.T) {
 	text, err := os.ReadFile("testdata/directives.txt")
 	testutil.Must(t, err)
@@ -328,7 +324,7 @@ func FuzzTranslate(f *testing.F) {
 	f.Fuzz(func(t *testing.T, lines string) {
 		got, err := translateLines(lines, Flags{})
 		if err != nil {
-			if !errors.Is(err, config.ErrInvalid) || got.Settings != nil {
+			if !errors.Is(err, config.ErrInvalid) || got.Settings != nil || strings.Contains(err.Error(), unexplained) {
 				t.Fatalf("%v with settings %v", err, got.Settings)
 			}
 			return
@@ -336,8 +332,8 @@ func FuzzTranslate(f *testing.F) {
 		if len(settingsOf(got)) != len(got.Settings) {
 			t.Fatalf("a key is set twice in %v", got.Settings)
 		}
-		if strings.Contains(fmt.Sprint(got.Ineffective), unexplained) {
-			t.Fatalf("no cause is given in %v", got.Ineffective)
+		if strings.Contains(fmt.Sprint(got.Warnings), unexplained) {
+			t.Fatalf("no cause is given in %v", got.Warnings)
 		}
 		// An empty value would select our default, which may be less strict.
 		for _, s := range got.Settings {

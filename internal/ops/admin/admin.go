@@ -51,7 +51,6 @@ type Options struct {
 
 	Listeners []Listener        // may be nil
 	Endpoints func() []Endpoint // may be nil
-	Notices   func() []string   // see Overview.Notices; may be nil
 
 	LogLevel *loglevel.Override // applies to Log
 

@@ -48,14 +48,6 @@ type Setting struct {
 	RestartRequired bool `json:"restartRequired,omitempty" doc:"A reload found another value, which takes effect at the next restart."`
 }
 
-// Notices returns the value of Overview.Notices.
-func (a *Admin) Notices() []string {
-	if a.opts.Notices == nil {
-		return nil
-	}
-	return a.opts.Notices()
-}
-
 // Settings returns the effective configuration.
 func (a *Admin) Settings() []Setting {
 	if a.opts.Settings == nil {

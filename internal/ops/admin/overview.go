@@ -16,8 +16,6 @@ type Overview struct {
 	Store      string    `json:"store" enum:"embedded,rocketmq" doc:"The kind of store."`
 	Durability string    `json:"durability" doc:"Describes which failures an acknowledged message survives."`
 
-	Notices []string `json:"notices,omitempty" doc:"This node's settings for logins or permissions that have no effect, each with its remedy. They do not affect its health. The wording can change between versions."`
-
 	Listeners []Listener `json:"listeners" doc:"Where this node serves MQTT clients, the console and the metrics."`
 
 	Clients        int64 `json:"clients" doc:"Clients connected to this node."`
@@ -98,7 +96,6 @@ func (a *Admin) overviewOf(now, before sample) Overview {
 	started := a.clock().Correct(a.opts.Started)
 	o := Overview{Node: a.opts.Node, Version: version.String(), Started: started, Store: "embedded", Problems: a.problems(&now)}
 	o.Health, o.Listeners = healthOf(o.Problems), append([]Listener{}, a.opts.Listeners...)
-	o.Notices = a.Notices()
 	if now.s == nil {
 		return o
 	}

@@ -13,7 +13,7 @@ func (p *overviewPage) render(isOperator bool) content {
 		summary = group(p.figures(), p.nodes(), problems)
 	}
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		p.headline(), ignoredSettings(p.Notices, p.onThisNode()), summary, p.trouble(), p.welcome(), p.history(),
+		p.headline(), summary, p.trouble(), p.welcome(), p.history(),
 		el("div.columns", el("section", p.busiest()), el("section", el("h2", "Busiest topics", p.onThisNode()), p.topTopics())),
 		el("p.foot", "Version ", p.Version, ", running for ", ago(p.Started), ". ", capital(p.Durability), "."),
 	)}

@@ -12,7 +12,6 @@ import (
 type settingsPage struct {
 	Search       string
 	Set, Default []setting
-	Notices      []string
 	Comparison   *admin.Comparison
 	Coverage     *admin.NodeCoverage
 }
@@ -27,7 +26,6 @@ func (c *Console) settings(r *http.Request) (page, error) {
 		Search:     strings.TrimSpace(r.URL.Query().Get("search")),
 		Comparison: c.Admin.Cluster().Comparison(), Coverage: c.Admin.Cluster().LocalCoverage(),
 	}
-	p.Notices = c.Admin.Notices()
 	words := splitWords(p.Search)
 	var byName, byDescription []setting
 	for _, s := range c.Admin.Settings() {
@@ -66,19 +64,11 @@ func (p *settingsPage) render(bool) content {
 	return content{title: "Settings", menu: "/settings", body: group(
 		el("h1", "Settings"),
 		searchForm("/settings", "Key, value or description", p.Search, "certificate"),
-		ignoredSettings(p.Notices, nil),
 		when(p.Search == "", differencesSection(p.Comparison)),
 		el("section", el("h2", "Configured"), coverageNotice(p.Coverage), configured),
 		el("section", el("h2", "Defaults"), defaults),
 		remedy("p.foot", "To change a setting, see docs/reference/configuration.md."),
 	)}
-}
-
-// ignoredSettings warns that the broker may be less secure than its configuration suggests. scope
-// completes the heading.
-func ignoredSettings(notices []string, scope node) node {
-	return when(len(notices) > 0, el("section#ignored", el("h2", "Access settings without effect", scope),
-		each(notices, func(text *string) node { return el("p.banner.look", *text) })))
 }
 
 func settingsTable(settings []setting) node {

@@ -52,9 +52,6 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 		d.add("  Response", p.Response)
 		d.add("  Remedy", p.Hint)
 	}
-	for _, notice := range o.Notices {
-		d.add("Warning", notice)
-	}
 	d.add("Node", o.Node)
 	d.add("Version", o.Version)
 	d.addf("Started", "%s (%s ago)", timestamp(&o.Started), age(&o.Started))

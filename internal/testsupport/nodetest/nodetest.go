@@ -28,7 +28,7 @@ func Config(t testing.TB, dataDir string, settings ...string) *config.Config {
 		dataDir = t.TempDir()
 	}
 	defaults := []string{"bindAddress=127.0.0.1", "mqttPort=0", "mqttWsPort=off", "consolePort=off", "exporterPort=off"}
-	cfg, _, err := node.LoadConfig(config.Options{DataDir: dataDir, Set: append(defaults, settings...)})
+	cfg, _, err := node.LoadConfig(config.Options{DataDir: dataDir, Set: testutil.LastSettings(append(defaults, settings...))})
 	testutil.Must(t, err)
 	return cfg
 }

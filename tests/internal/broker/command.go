@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Settings returns the key=value settings for rocketmqtt. A later pair overrides an earlier one.
@@ -78,7 +80,7 @@ func (b *Broker) command(subcommand ...string) (*exec.Cmd, error) {
 		"--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
 		"exporterPort=" + exporter, "--set", "consolePort=off",
 	})
-	for _, s := range b.opts.Settings() {
+	for _, s := range testutil.LastSettings(b.opts.Settings()) {
 		args = append(args, "--set", s)
 	}
 	if n := b.opts.MaxOpenFiles; n > 0 {

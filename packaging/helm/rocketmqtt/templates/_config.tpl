@@ -57,15 +57,17 @@ rocketmqtt.config interprets the values, and returns a JSON object:
 
 {{/*
 rocketmqtt.ports returns a JSON object with the port for metrics, and the list of ports for clients.
-Each has a name and a number, and is open unless it requires TLS and TLS is off.
+Each has a name and a number, and is open unless it requires TLS and TLS is off. With needClientAuth,
+the broker opens a plaintext port only if it is named.
 */}}
 {{- define "rocketmqtt.ports" -}}
 {{- $set := (include "rocketmqtt.config" . | fromJson).effective }}
 {{- $tls := or .Values.tlsSecret (include "rocketmqtt.isTrue" (or $set.ENABLETLSSERVER $set.ENABLETLSSEVER)) | empty | not }}
+{{- $plain := include "rocketmqtt.isTrue" $set.NEEDCLIENTAUTH | empty }}
 {{- $all := list
-  (dict "name" "mqtt" "number" ($set.MQTTPORT | default "1883") "open" true)
+  (dict "name" "mqtt" "number" ($set.MQTTPORT | default ($plain | ternary "1883" "off")) "open" true)
   (dict "name" "mqtts" "number" ($set.MQTTTLSPORT | default "8883") "open" $tls)
-  (dict "name" "ws" "number" ($set.MQTTWSPORT | default "8888") "open" true)
+  (dict "name" "ws" "number" ($set.MQTTWSPORT | default ($plain | ternary "8888" "off")) "open" true)
   (dict "name" "wss" "number" ($set.MQTTWSSPORT | default "off") "open" $tls) }}
 {{- range $key, $number := $set }}
   {{- if regexMatch "^LISTENER.+PORT$" $key }}

@@ -64,6 +64,10 @@ spec:
             {{- if .Values.acl }}
             - --set=aclFile=/acl/acl
             {{- end }}
+            {{- /* The image confines the console if bindAddress confines the clients, as for a sidecar. */}}
+            {{- if and $config.effective.BINDADDRESS $console.login (not (or $console.missing $config.unseen $config.effective.CONSOLEADDRESS)) }}
+            - --set=consoleAddress=*
+            {{- end }}
             {{- range $config.args }}
             - {{ quote . }}
             {{- end }}
