@@ -22,19 +22,12 @@ import (
 // nodeFlags holds the flags that select a node.
 type nodeFlags struct {
 	source  `group:"node"`
-	Console *string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags, the one in this directory or the installed service."`
-	CAFile  string  `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
-}
-
-func (n *nodeFlags) consoleURL() string {
-	if n.Console == nil {
-		return ""
-	}
-	return *n.Console
+	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration or, without flags, the one in this directory or the installed service."`
+	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
 }
 
 // isRemote reports whether the flags select a node by its console.
-func (n *nodeFlags) isRemote() bool { return n.consoleURL() != "" || n.CAFile != "" }
+func (n *nodeFlags) isRemote() bool { return n.Console != "" || n.CAFile != "" }
 
 // localNode is where a command finds the local node.
 type localNode struct {
@@ -108,16 +101,13 @@ func (n *nodeFlags) isSetAtFault() bool {
 // nil in the first case.
 func (n *nodeFlags) connect(p purpose, stderr io.Writer) (a *apiclient.Client, cfg *config.Config, err error) {
 	if n.isRemote() {
-		a, err := apiclient.Remote(n.consoleURL(), n.CAFile, os.Getenv(apiclient.PasswordVariable))
+		a, err := apiclient.Remote(n.Console, n.CAFile, os.Getenv(apiclient.PasswordVariable))
 		if err != nil {
 			return nil, nil, usageError("%w", err)
 		}
 		return a, nil, nil
 	}
 
-	if n.Console != nil { // probably an unset shell variable, but a script may rely on that
-		printError(stderr, errors.New("warning: --console is empty, so this command uses the local broker"))
-	}
 	if err := n.selectBroker(p, stderr); err != nil {
 		return nil, nil, err
 	}

@@ -16,7 +16,7 @@ import (
 type doctorCommand struct {
 	source
 	User     string `help:"User name for sending the test message. Not needed with signature authentication."`
-	Password string `env:"ROCKETMQTT_DOCTOR_PASSWORD" help:"Password for --user."`
+	Password string `env:"ROCKETMQTT_DOCTOR_PASSWORD" mayBeEmpty:"" help:"Password for --user."`
 	Bundle   string `placeholder:"FILE" help:"Also write the findings, metrics, masked settings and profiles to this .tar.gz file, or - for standard output. It has no payloads or secrets, and takes up to 35 seconds."`
 }
 

@@ -153,6 +153,11 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 		printError(stderr, fmt.Errorf("%s (see %s --help)", text, misusedCommand(err)))
 		return exitUsage
 	}
+	if err := checkEmptyValues(parsed); err != nil {
+		printError(stderr, err)
+		return exitUsage
+	}
+
 	selected := parsed.Selected().Target.Addr().Interface()
 	for n := parsed.Selected(); n != nil; n = n.Parent {
 		switch c := n.Target.Addr().Interface().(type) {

@@ -67,7 +67,11 @@ func toolEnv(stdout, stderr io.Writer) tools.Env {
 
 // findNode takes the broker's address and credentials from the configuration.
 func findNode(from tools.Source, secure bool) (tools.Node, error) {
-	s := source{Conf: cmp.Or(from.Conf, os.Getenv("ROCKETMQTT_CONF")), DataDir: from.DataDir, Set: from.Set}
+	conf, isSet := os.LookupEnv("ROCKETMQTT_CONF")
+	if isSet && cmp.Or(from.Conf, conf) == "" {
+		return tools.Node{}, emptyError("ROCKETMQTT_CONF", false)
+	}
+	s := source{Conf: cmp.Or(from.Conf, conf), DataDir: from.DataDir, Set: from.Set}
 	cfg, _, err := s.load()
 	if err != nil {
 		return tools.Node{}, err

@@ -153,14 +153,6 @@ func TestClientIDsOfNamesWithColons(t *testing.T) {
 	}
 }
 
-func TestEmptyConsoleIsReported(t *testing.T) {
-	p := startProvisioned(t, map[string]string{"login": "users"})
-	code, _, stderr := run(t, "users", "--data-dir", p.data, "--console", "")
-	if code != 0 || !strings.Contains(stderr, "uses the local broker") {
-		t.Errorf("exit status %d: %s", code, stderr)
-	}
-}
-
 func TestPasswordFileHasTheSameName(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	run(t, "passwd", "-I", "101", "-c", "-b", file, "alice", "pw")

@@ -79,6 +79,9 @@ func (o *options) parseURL(text string) (*brokerURL, error) {
 		}
 		u.host, u.port = host, cmp.Or(int(n), u.port)
 	}
+	if u.host == "" {
+		return nil, badArgument("The host in the URL is empty.\n")
+	}
 	return &u, nil
 }
 
@@ -92,9 +95,6 @@ func (o *options) decode(text string) string {
 
 // setURL handles -L. In mosquitto's tools, the later of two options wins.
 func (o *options) setURL(text string) error {
-	if text == "" && !o.Mosquitto {
-		return nil
-	}
 	u, err := o.parseURL(text)
 	switch {
 	case err != nil:
@@ -124,7 +124,7 @@ func (o *options) applyURL() error {
 	}
 	o.tls.urlScheme = u.secure
 	if o.port != unixPort {
-		o.host = cmp.Or(u.host, "localhost")
+		o.host = u.host
 	}
 	if o.port == unset {
 		o.port = u.port

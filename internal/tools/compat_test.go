@@ -17,11 +17,10 @@ import (
 
 func TestTopicInURL(t *testing.T) {
 	for line, want := range map[string]string{
-		"-L mqtt://h:1/a/b?x=1":    `h:1 "a/b" `,
-		"-L mqtt://h:1?x=a/b":      `h:1 "" `,
-		"-L mqtt://u:p?@h:1/a%3F":  `h:1 "a?" `,
-		"-L ws://h:1?x=1":          `h:1 "" /?x=1`,
-		"-L mqtt://h:1/a --topic=": `h:1 "a" `,
+		"-L mqtt://h:1/a/b?x=1":   `h:1 "a/b" `,
+		"-L mqtt://h:1?x=a/b":     `h:1 "" `,
+		"-L mqtt://u:p?@h:1/a%3F": `h:1 "a?" `,
+		"-L ws://h:1?x=1":         `h:1 "" /?x=1`,
 	} {
 		o := load(t, pub, line)
 		if got := fmt.Sprintf("%s:%d %q %s", o.host, o.port, o.publishTopic(), o.webSocket); got != want {

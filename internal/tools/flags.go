@@ -8,9 +8,9 @@ type ConnectionFlags struct {
 	Host     string `short:"h" help:"Broker host. Without -h, -p, -L or --unix, the address is taken from the local configuration."`
 	Port     string `short:"p" help:"Broker port. Default: 1883, or 8883 with TLS."`
 	Unix     string `placeholder:"FILE" help:"Connect to this Unix socket."`
-	ID       string `short:"i" help:"Prefix of the client IDs. Default: random IDs."`
+	ID       string `short:"i" mayBeEmpty:"" help:"Prefix of the client IDs. Default: random IDs."`
 	User     string `short:"u" aliases:"username" help:"User name."`
-	Password string `short:"P" aliases:"pw" help:"Password. Prefer the environment variable MQTT_PASSWORD, because other users of this machine can see the command line."`
+	Password string `short:"P" aliases:"pw" mayBeEmpty:"" help:"Password. Prefer the environment variable MQTT_PASSWORD, because other users of this machine can see the command line."`
 	Version  string `short:"V" aliases:"protocol-version" default:"5" help:"MQTT version: 5, 3.1.1 or 3.1. mosquitto's names, such as mqttv311, also work."`
 	Keep     string `short:"k" name:"keepalive" default:"60" help:"Keep-alive interval in seconds."`
 	TLS      bool   `name:"tls" aliases:"tls-use-os-certs" help:"Use TLS and trust the system's CAs."`

@@ -202,7 +202,7 @@ func (o *options) addFilter(to *[]string, flag, kind, filter string, strict bool
 	switch {
 	case !o.validText(filter):
 		return badArgument("Malformed UTF-8 in %s argument.\n\n", flag)
-	case strict && filter != "" && !topic.ValidFilter(filter):
+	case strict && !topic.ValidFilter(filter):
 		return badArgument("Invalid %s topic '%s', are all '+' and '#' wildcards correct?\n", kind, filter)
 	}
 	*to = append(*to, filter)

@@ -49,6 +49,17 @@ func (f *option[T]) allNames(mosquitto bool) []string {
 	return strings.Fields(theirs + " " + ours)
 }
 
+// setValue applies an option that takes a value. An empty one is usually an unset shell variable.
+// If it counted as absent, the tool could use another broker, or send a password without TLS.
+func (f *option[T]) setValue(to *T, name, value string) error {
+	// For these, an empty value means something, or is harmless and works in mosquitto's tools.
+	mayBeEmpty := []string{"-m", "--will-payload", "-u", "-P", "-i", "-I", "-F", "-q", "--will-qos", "--repeat-delay"}
+	if value == "" && !slices.Contains(mayBeEmpty, f.allNames(false)[0]) {
+		return badArgument("The value of %s is empty.\n", name)
+	}
+	return f.set(to, value)
+}
+
 var (
 	errHelp    = errors.New("--help")
 	errVersion = errors.New("--version")
@@ -99,10 +110,10 @@ func (s *scanner[T]) apply(to *T, word string) (*option[T], error) {
 	case f == nil:
 		return nil, nil //nolint:nilnil // the caller decides what an unknown word means
 	case f.value != "" && hasAttached:
-		return f, f.set(to, attached)
+		return f, f.setValue(to, name, attached)
 	case f.value != "":
 		if value, ok := s.pop(); ok {
-			return f, f.set(to, value)
+			return f, f.setValue(to, name, value)
 		}
 		if strings.HasPrefix(f.missing, "-") {
 			return f, badArgument("%s", f.missing)

@@ -87,7 +87,7 @@ func (p *Passwd) setIterations(value string) error {
 
 func (p *Passwd) setRole(role string) error {
 	p.Role = role
-	if !slices.Contains([]string{"", "viewer", "operator", "publisher", "provisioner"}, role) {
+	if !slices.Contains([]string{"viewer", "operator", "publisher", "provisioner"}, role) {
 		return badArgument("--role must be viewer, operator, publisher or provisioner.\n")
 	}
 	return nil
@@ -172,6 +172,9 @@ func (p *Passwd) setArguments(words []string) error {
 		return badArgument("-D argument given but password file or username missing.\n")
 	case !p.Create && !p.Delete && !p.Convert && n != want:
 		return errHelp
+	}
+	if i := slices.Index(words, ""); i >= 0 {
+		return badArgument("The %s is empty.\n", []string{"file name", "user name", "password"}[min(i, 2)])
 	}
 	words = append(words, "", "")
 	p.File, p.User, p.Password = words[0], words[1], words[2]

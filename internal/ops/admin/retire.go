@@ -9,7 +9,7 @@ import (
 // Retire names a RocketMQ broker that is to be taken out of service.
 type Retire struct {
 	Broker string `json:"broker" minLength:"1" maxLength:"255" doc:"The brokerName of the broker to retire."`
-	To     string `json:"to,omitempty" maxLength:"255" doc:"The broker that takes its sessions and retained messages, if it has any."`
+	To     string `json:"to,omitempty" minLength:"1" maxLength:"255" doc:"The broker that takes its sessions and retained messages, if it has any."`
 
 	IgnoreScheduled bool `json:"ignoreScheduled,omitempty" doc:"Give up the timer, delay-level and half messages on the broker."`
 }

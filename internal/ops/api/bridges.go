@@ -25,7 +25,6 @@ func (api *API) bridgeRoutes() {
 	route(api, operation{
 		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/bridge/set-aside",
-		filters: []string{"filter"},
 		summary: "Discard the messages that a bridge has set aside",
 		errors: causes{
 			invalid:     badFilter,

@@ -83,7 +83,6 @@ func (api *API) delayedRoutes() {
 		scope: shared,
 		right: operator.Manage, method: http.MethodDelete, path: "/delayed",
 		summary: "Cancel all delayed messages that match",
-		filters: []string{"filter", "client"},
 		errors:  causes{invalid: badFilter, conflict: "More messages match than expect allows.", unavailable: storeDown},
 	}, func(ctx context.Context, in *many) (admin.DelayedCancellation, error) {
 		return api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)

@@ -26,9 +26,9 @@ type operation struct {
 	// timeout replaces writeTimeout for a slow handler. For DELETE, it defaults to actionTimeout.
 	timeout time.Duration
 
-	// filters lists the optional parameters that narrow a deletion. An empty value is probably an
-	// unset variable, so it is refused unless another one of them narrows the deletion.
-	filters []string
+	// notEmpty lists the optional parameters of a GET request that do more than filter a listing.
+	// They must not be empty, like all parameters of the other methods.
+	notEmpty []string
 
 	// The limits of a JSON body, which default to defaultBody and maxBody.
 	body     bodyLimit
@@ -107,7 +107,7 @@ func (o *operation) allErrors() causes {
 		http.StatusForbidden: "The role does not allow this, the request is cross-site, " +
 			"or it is remote and logins are not set up.",
 		http.StatusMisdirectedRequest:  "Logins are not set up, and the Host header is not a loopback name.",
-		http.StatusUnprocessableEntity: "A parameter or a field is unknown, missing or out of range.",
+		http.StatusUnprocessableEntity: "A parameter or a field is unknown, missing, empty or out of range.",
 		http.StatusTooManyRequests:     "There were too many failed logins.",
 		http.StatusServiceUnavailable:  "The node is starting or stopping.",
 	}

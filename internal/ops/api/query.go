@@ -1,13 +1,11 @@
 package api
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -44,25 +42,27 @@ func (o *operation) validateQuery(raw string, params []*huma.Param) error {
 			return fmt.Errorf("%s has several different values", p.Name)
 		}
 	}
-	return o.validateFilters(raw, query, params)
+	return o.validateEmptyValues(raw, params)
 }
 
-// validateFilters refuses an empty filter if no other one narrows the deletion.
-func (o *operation) validateFilters(raw string, query url.Values, params []*huma.Param) error {
-	var empty string
-	for _, p := range params {
-		// A name without an equals sign, as in ?offline, has the value true.
-		isTrue, err := strconv.ParseBool(cmp.Or(query.Get(p.Name), "true"))
+// validateEmptyValues refuses an empty parameter, which huma would take for an absent one. It is
+// usually an unset variable, and must not select more than was meant, or something else.
+func (o *operation) validateEmptyValues(raw string, params []*huma.Param) error {
+	for pair := range strings.SplitSeq(raw, "&") {
+		escaped, value, hasEquals := strings.Cut(pair, "=")
+		name, _ := url.QueryUnescape(escaped) // the caller has parsed the query
+		i := slices.IndexFunc(params, func(p *huma.Param) bool { return p.Name == name })
 		switch {
-		case !slices.Contains(o.filters, p.Name) || !query.Has(p.Name):
-		case strings.Contains("&"+raw+"&", "&"+p.Name+"=&"):
-			empty = p.Name
-		case p.Schema.Type != huma.TypeBoolean || (err == nil && isTrue):
-			return nil
+		case value != "", i < 0, o.allowsEmpty(name):
+		case !hasEquals && params[i].Schema.Type == huma.TypeBoolean: // ?offline means true
+		default:
+			return fmt.Errorf("%s is empty", name)
 		}
 	}
-	if empty != "" {
-		return fmt.Errorf("%s is empty, which would match everything", empty)
-	}
 	return nil
+}
+
+// allowsEmpty reports whether a parameter is the filter or the cursor of a mere listing.
+func (o *operation) allowsEmpty(name string) bool {
+	return o.method == http.MethodGet && name != "node" && !slices.Contains(o.notEmpty, name)
 }

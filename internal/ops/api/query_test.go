@@ -23,13 +23,12 @@ func TestNoFilterIsLost(t *testing.T) {
 				"GET /sessions?user=", "GET /sessions?offline=&search=", "GET /sessions?search=50%", "GET /sessions?usr=a;b",
 				"GET /clients?user=&user=a", "GET /retained?filter=%zz", "DELETE /delayed?client=&expect=1",
 				"DELETE /bridge/set-aside?name=up&filter=", "DELETE /users?username=a;username=b",
-				"GET /sessions?user=&offline=false", "GET /sessions?user=&after=a", "DELETE /delayed?client=&filter=&expect=1",
+				"GET /sessions?user=&offline", "GET /sessions?user&offline", "GET /sessions?%75ser=&offline",
+				"DELETE /delayed?client=&filter=a&expect=1", "DELETE /users?username=a&username=",
 			},
 			http.StatusOK: {
 				"GET /sessions?offline&after=", "GET /sessions?user=a;b", "GET /sessions?user=a&user=a", "GET /clients?user=",
-				"DELETE /delayed?client=&filter=a&expect=1", "GET /users/in-use?username=a&username=b",
-				"GET /sessions?user=a&search=", "GET /sessions?offline=&search=a", "GET /sessions?user=0&subscription=",
-				"GET /sessions?user=&offline", "GET /sessions?user=&offline=true", "DELETE /delayed?client=a&filter=&expect=1",
+				"GET /users/in-use?username=a&username=b", "GET /delayed?client=&filter=", "DELETE /delayed?filter=a&expect=1",
 			},
 		} {
 			for _, request := range requests {

@@ -121,8 +121,8 @@ func TestOneReplyAnswersOneRequest(t *testing.T) {
 		lamp, fan := s.node.Connect("lamp"), s.node.Connect("fan")
 		lamp.Subscribe("set", 0)
 		start := func(client string) <-chan answer {
-			return s.startRequest(t.Context(), "",
-				fmt.Sprintf(`{"topic":"set","payload":%q,"client":%[1]q,"responseTopic":"state","anyReply":true,"timeout":300}`, client))
+			body := fmt.Sprintf(`{"topic":"set","payload":%q,"client":%[1]q,"responseTopic":"state","anyReply":true,"timeout":300}`, client)
+			return s.startRequest(t.Context(), "", strings.Replace(body, `"client":"",`, "", 1))
 		}
 		first := start("")
 		old := lamp.ExpectMessage("set", "", 0)

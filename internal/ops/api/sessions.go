@@ -19,9 +19,9 @@ func (api *API) sessionRoutes() {
 	route(api, operation{
 		scope: shared,
 		right: operator.View, method: http.MethodGet, path: "/sessions",
-		summary: "Select the persistent sessions to delete, without those of bridges and webhooks",
-		filters: []string{"search", "user", "subscription", "offline"},
-		errors:  causes{invalid: badFilter, unavailable: storeDown},
+		summary:  "Select the persistent sessions to delete, without those of bridges and webhooks",
+		notEmpty: []string{"search", "user", "subscription", "offline"},
+		errors:   causes{invalid: badFilter, unavailable: storeDown},
 	}, func(_ context.Context, in *admin.SessionQuery) (*admin.SessionSelection, error) {
 		return api.admin.SelectSessions(in)
 	})

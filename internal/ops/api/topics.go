@@ -90,7 +90,8 @@ func (api *API) payloadRoute() {
 	op := api.newOperation(operation{
 		scope: shared,
 		right: operator.Manage, method: http.MethodGet, path: "/payload",
-		summary: "Download the whole payload of a message",
+		notEmpty: []string{"id"},
+		summary:  "Download the whole payload of a message",
 		errors: causes{
 			invalid:     "The topic has a wildcard or is otherwise invalid.",
 			notFound:    "The node does not have the message.",

@@ -10,8 +10,8 @@ import (
 
 // FollowedBody is the request to start a trace.
 type FollowedBody struct {
-	Client  string `json:"client,omitempty" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
-	Filter  string `json:"filter,omitempty" maxLength:"65535" doc:"A topic filter."`
+	Client  string `json:"client,omitempty" minLength:"1" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
+	Filter  string `json:"filter,omitempty" minLength:"1" maxLength:"65535" doc:"A topic filter."`
 	Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10" doc:"The duration of the trace."`
 }
 

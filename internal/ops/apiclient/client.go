@@ -82,7 +82,8 @@ var splitPassword = regexp.MustCompile(`^\w+://[^/?#]*:.*[/?#].*@`)
 // system's CAs. password is used if the URL has none.
 func Remote(console, caFile, password string) (*Client, error) {
 	base, err := url.Parse(strings.TrimSuffix(console, "/"))
-	if err != nil || (base.Scheme != "http" && base.Scheme != "https") || base.Host == "" || splitPassword.MatchString(console) {
+	// Without a host name, net/http would connect to this machine.
+	if err != nil || (base.Scheme != "http" && base.Scheme != "https") || base.Hostname() == "" || splitPassword.MatchString(console) {
 		// the URL is not quoted, because it may contain a password
 		return nil, errors.New("--console: want http://host:port or https://host; in a password, write special characters as %XX")
 	}

@@ -13,10 +13,12 @@ import (
 	"bufio"
 	"embed"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -67,7 +69,7 @@ func New(o Options) *Console {
 	c.handleView("/storage", c.storage)
 	if !c.Admin.Cluster().IsStandalone() {
 		c.handleView(nodesPath, c.nodes)
-		c.handleDestructive(drainPath, c.confirmDrain, c.drain)
+		c.handleDestructive(drainPath, c.confirmDrain, c.drain, "keep", "over")
 		c.handleAction(cancelDrainPath, c.cancelDrain)
 	}
 	c.handleView("/settings", c.settings)
@@ -83,7 +85,7 @@ func New(o Options) *Console {
 	c.handleDestructive("/client/disconnect", c.confirmDisconnect, c.disconnect)
 	c.handleDestructive("/client/delete", c.confirmDelete, c.deleteSession)
 	c.handleDestructive("/rewind", c.confirmRewind, c.rewind)
-	c.handleDestructive("/bans/add", c.confirmBan, c.ban)
+	c.handleDestructive("/bans/add", c.confirmBan, c.ban, "reason")
 	c.handleDestructive("/bans/lift", c.confirmLift, c.liftBan)
 	c.handleDestructive("/bridges/discard", c.confirmDiscard, c.discardSetAside)
 	c.handleDestructive("/delayed/cancel", c.confirmCancel, c.cancelDelayed)
@@ -177,10 +179,30 @@ func (c *Console) handleAction(path string, f func(r *http.Request) (then string
 }
 
 // handleDestructive registers an action together with the page that asks before it. Other pages
-// only link to the path, so the question does not depend on JavaScript.
-func (c *Console) handleDestructive(path string, confirm view, f func(r *http.Request) (then string, err error)) {
-	c.handleView(path, confirm)
-	c.handleAction(path, f)
+// only link to the path, so the question does not depend on JavaScript. Only the fields
+// in mayBeEmpty can be left blank.
+func (c *Console) handleDestructive(path string, confirm view, f func(r *http.Request) (then string, err error), mayBeEmpty ...string) {
+	c.handleView(path, refuseEmpty(confirm, mayBeEmpty))
+	c.handleAction(path, refuseEmpty(f, mayBeEmpty))
+}
+
+// refuseEmpty keeps requests with an empty parameter from f, which could take it for an absent
+// filter, and select more than was meant.
+func refuseEmpty[T any](f func(*http.Request) (T, error), mayBeEmpty []string) func(*http.Request) (T, error) {
+	return func(r *http.Request) (none T, _ error) {
+		if err := r.ParseForm(); err != nil {
+			return none, &admin.Error{Kind: admin.Invalid, Title: "The address is malformed"}
+		}
+		for name, values := range r.Form {
+			if slices.Contains(values, "") && !slices.Contains(mayBeEmpty, name) {
+				return none, &admin.Error{
+					Kind: admin.Invalid, Title: "A field is empty", Detail: fmt.Sprintf("%.40q has no value", name),
+					Hint: "Nothing was changed. Go back and fill it in.",
+				}
+			}
+		}
+		return f(r)
+	}
 }
 
 // allow reports whether the caller has the given right. If not, it redirects to the login page or

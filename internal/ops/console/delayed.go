@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,6 +20,13 @@ type delayedPage struct {
 
 func delayedSelector(r *http.Request) admin.DelayedSelector {
 	return admin.DelayedSelector{Filter: r.FormValue("filter"), Client: r.FormValue("client")}
+}
+
+// delayedQuery is the reverse of delayedSelector. It has only the filters that are set.
+func delayedQuery(s admin.DelayedSelector) url.Values {
+	query := url.Values{"filter": {s.Filter}, "client": {s.Client}}
+	maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
+	return query
 }
 
 func (c *Console) delayed(r *http.Request) (page, error) {
@@ -55,7 +63,7 @@ func (c *Console) confirmCancel(r *http.Request) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	query := url.Values{"filter": {s.Filter}, "client": {s.Client}}.Encode()
+	query := delayedQuery(s).Encode()
 	if n == 0 {
 		return nil, &redirect{"/delayed?" + query}
 	}

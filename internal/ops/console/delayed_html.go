@@ -24,7 +24,7 @@ func (p *delayedPage) render(isOperator bool) content {
 			el("button", "Show")),
 		el("div#live-delayed", live(),
 			el("p.head.total", faint(termtext.Plural(p.Pending, "message"), " pending in total, ", size(p.Bytes)),
-				when(isOperator && len(p.Messages) > 0, el("a.aside", href("/delayed/cancel", "filter", p.Filter, "client", p.Client),
+				when(isOperator && len(p.Messages) > 0, el("a.aside", href("/delayed/cancel?"+delayedQuery(p.DelayedSelector).Encode()),
 					"Cancel all", when(p.Filter+p.Client != "", " that match"), "…"))),
 			list, pageLinks(p.After, first, p.Next, next, "Next page")),
 	)}

@@ -36,7 +36,7 @@ type bansAdd struct {
 	banKey
 	confirmation
 	For    Duration `placeholder:"TIME" help:"Duration of the ban, such as 30m or 7d. Default: until it is lifted."`
-	Reason string   `placeholder:"TEXT" help:"Note for other operators. The client does not see it."`
+	Reason string   `placeholder:"TEXT" mayBeEmpty:"" help:"Note for other operators. The client does not see it."`
 	Purge  bool     `help:"Also discard the wills and delayed messages of the client or user, and clear its retained messages."`
 }
 

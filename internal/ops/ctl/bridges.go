@@ -41,21 +41,17 @@ func (c *bridgesList) Execute(ctx context.Context, e *Env) error {
 
 type bridgesDiscard struct {
 	confirmation
-	Name   string  `arg:"" help:"Name of the bridge."`
-	Filter *string `arg:"" optional:"" help:"Only messages whose local topic matches this filter."`
+	Name   string `arg:"" help:"Name of the bridge."`
+	Filter string `arg:"" optional:"" help:"Only messages whose local topic matches this filter."`
 }
 
 // Execute implements Command.
 func (c *bridgesDiscard) Execute(ctx context.Context, e *Env) error {
-	selected := filters{"filter": c.Filter}
-	if err := selected.checkForDeletion(); err != nil {
-		return err
-	}
 	if err := c.confirm(ctx, e, fmt.Sprintf("discard the messages that bridge %q has set aside", c.Name)); err != nil {
 		return err
 	}
 	var done object[admin.BridgeDiscard]
-	if err := e.API.Delete(ctx, "/bridge/set-aside", selected.query("name", c.Name), &done); err != nil {
+	if err := e.API.Delete(ctx, "/bridge/set-aside", params("name", c.Name, "filter", c.Filter), &done); err != nil {
 		return err
 	}
 	return e.report(done, "discarded %s", termtext.Plural(done.value.Discarded, "message"))

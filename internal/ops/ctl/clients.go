@@ -21,9 +21,9 @@ type Clients struct {
 // clientFilters holds the filters that apply to both clients and sessions.
 type clientFilters struct {
 	limited
-	Search       string `arg:"" optional:"" help:"Beginning of the client ID, or *text* for any part of it."`
-	User         string `placeholder:"NAME" help:"Only clients of this user."`
-	Subscription string `placeholder:"FILTER" help:"Only clients that subscribe to this filter, or to a filter that matches this topic."`
+	Search       string `arg:"" optional:"" mayBeEmpty:"" help:"Beginning of the client ID, or *text* for any part of it."`
+	User         string `placeholder:"NAME" mayBeEmpty:"" help:"Only clients of this user."`
+	Subscription string `placeholder:"FILTER" mayBeEmpty:"" help:"Only clients that subscribe to this filter, or to a filter that matches this topic."`
 }
 
 // pages returns the list of the clients that match both f and the given parameters.
@@ -35,8 +35,8 @@ func (f *clientFilters) pages(more ...string) pages {
 type clientsList struct {
 	clientFilters
 	State       string `enum:"all,connected,online,elsewhere,offline" default:"all" help:"Only clients that are connected (to any node), online (on this node), elsewhere or offline."`
-	Address     string `placeholder:"IP[/BITS]" help:"Only connections from this address or network."`
-	Listener    string `placeholder:"NAME" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
+	Address     string `placeholder:"IP[/BITS]" mayBeEmpty:"" help:"Only connections from this address or network."`
+	Listener    string `placeholder:"NAME" mayBeEmpty:"" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
 	Node        string `placeholder:"NAME" help:"Only clients on the node with this name or ID; see rocketmqtt nodes."`
 	OldPassword bool   `help:"Only connections with a password that a rotation has replaced."`
 	Sort        string `enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" help:"Sort by id, lag, unacknowledged, received, sent, traffic, newest or oldest."`

@@ -3,6 +3,9 @@
 // The struct tags define the command line for kong. Each command prints a table, or with --json the
 // objects of the API. Results go to standard output, and remarks about them to standard error. All
 // output passes through Env, which escapes it, because clients choose most of the names.
+//
+// The program refuses an empty flag or argument unless it has the tag mayBeEmpty, so a command can
+// take an empty field for an absent one.
 package ctl
 
 import (

@@ -262,9 +262,6 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 			}
 		}
 	}
-	if err := n.execute(t.Context(), ctl.Env{}, "retained", "clear", "", "-y"); err == nil {
-		t.Error("an empty filter was accepted")
-	}
 	c.Ping()
 	if got := n.output(answering("Y\n"), "retained", "clear", "#"); got != "cleared 1 retained message\n" {
 		t.Errorf("got %q", got)

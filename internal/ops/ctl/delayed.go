@@ -18,10 +18,10 @@ type Delayed struct {
 	Clear  delayedClear  `cmd:"" help:"Cancel all delayed messages that match a filter."`
 }
 
-// delayedFilters selects delayed messages.
+// delayedFilters selects the delayed messages to list or count.
 type delayedFilters struct {
-	Filter string `arg:"" optional:"" help:"Filter for the target topic, without the $$delayed prefix."`
-	Client string `placeholder:"ID" help:"Only messages from this client."`
+	Filter string `arg:"" optional:"" mayBeEmpty:"" help:"Filter for the target topic, without the $$delayed prefix."`
+	Client string `placeholder:"ID" mayBeEmpty:"" help:"Only messages from this client."`
 }
 
 func (f *delayedFilters) query() url.Values { return params("filter", f.Filter, "client", f.Client) }
@@ -84,7 +84,8 @@ func (c *delayedCancel) Execute(ctx context.Context, e *Env) error {
 
 type delayedClear struct {
 	confirmation
-	delayedFilters
+	Filter string `arg:"" optional:"" help:"Filter for the target topic, without the $$delayed prefix."`
+	Client string `placeholder:"ID" help:"Only messages from this client."`
 }
 
 // Execute implements Command.
@@ -94,7 +95,7 @@ func (c *delayedClear) Execute(ctx context.Context, e *Env) error {
 	}
 
 	var found counted
-	query := c.query()
+	query := params("filter", c.Filter, "client", c.Client)
 	if err := e.API.Get(ctx, "/delayed/count", query, &found); err != nil {
 		return err
 	}

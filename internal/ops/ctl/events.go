@@ -20,9 +20,9 @@ type Events struct {
 
 type eventsList struct {
 	nodesFlag
-	Client  string   `placeholder:"ID" help:"Only events of this client."`
-	Address string   `placeholder:"PREFIX" help:"Only events from addresses that begin with this text."`
-	What    string   `placeholder:"TEXT" help:"Only events whose kind contains this text, such as refused or disconnected."`
+	Client  string   `placeholder:"ID" mayBeEmpty:"" help:"Only events of this client."`
+	Address string   `placeholder:"PREFIX" mayBeEmpty:"" help:"Only events from addresses that begin with this text."`
+	What    string   `placeholder:"TEXT" mayBeEmpty:"" help:"Only events whose kind contains this text, such as refused or disconnected."`
 	Since   Duration `placeholder:"TIME" help:"Only events of this last period, such as 10m."`
 	Limit   uint     `short:"n" placeholder:"N" help:"Only the last N events. Default: all, or 10 with --follow."`
 	Fold    bool     `xor:"mode" help:"Combine the repeats of a client's disconnect or refusal into one event."`

@@ -126,9 +126,9 @@ func (e *Env) writePayload(whole []byte) error {
 // outgoing holds the arguments and flags of the commands that publish.
 type outgoing struct {
 	Topic         string   `arg:"" help:"Topic, without wildcards."`
-	Payload       *string  `arg:"" optional:"" help:"Payload. Put -- before one that begins with a dash."`
+	Payload       *string  `arg:"" optional:"" mayBeEmpty:"" help:"Payload. Put -- before one that begins with a dash."`
 	File          string   `short:"f" placeholder:"FILE" help:"Read the payload from this file, or from standard input with -."`
-	ContentType   string   `placeholder:"TYPE" help:"MQTT 5 content type."`
+	ContentType   string   `placeholder:"TYPE" mayBeEmpty:"" help:"MQTT 5 content type."`
 	ResponseTopic string   `placeholder:"TOPIC" help:"MQTT 5 response topic."`
 	Property      []string `placeholder:"NAME=VALUE" sep:"none" help:"MQTT 5 user property. May be repeated."`
 	Receipt       bool     `help:"Record which clients acknowledge the message, and print the position for messages receipt."`

@@ -37,7 +37,7 @@ type Settings struct {
 }
 
 type settingsList struct {
-	Search  string `arg:"" optional:"" help:"Part of a key, in any case."`
+	Search  string `arg:"" optional:"" mayBeEmpty:"" help:"Part of a key, in any case."`
 	Changed bool   `help:"Omit the settings that have their default value."`
 }
 
@@ -104,7 +104,7 @@ func (c *storageShow) Execute(ctx context.Context, e *Env) error {
 
 type storageQueues struct {
 	nodeFlag
-	Topic string `arg:"" optional:"" help:"RocketMQ topic. Default: all."`
+	Topic string `arg:"" optional:"" mayBeEmpty:"" help:"RocketMQ topic. Default: all."`
 }
 
 // Execute implements Command.

@@ -19,7 +19,7 @@ type Retained struct {
 
 type retainedList struct {
 	limited
-	Filter string `arg:"" default:"#" help:"Topic filter. Default: #."`
+	Filter string `arg:"" default:"#" mayBeEmpty:"" help:"Topic filter. Default: #."`
 }
 
 // Execute implements Command.
@@ -31,7 +31,7 @@ func (c *retainedList) Execute(ctx context.Context, e *Env) error {
 }
 
 type retainedCount struct {
-	Filter string `arg:"" default:"#" help:"Topic filter. Default: #."`
+	Filter string `arg:"" default:"#" mayBeEmpty:"" help:"Topic filter. Default: #."`
 }
 
 // Execute implements Command.
@@ -78,9 +78,6 @@ func (*retainedClear) Help() string {
 
 // Execute implements Command.
 func (c *retainedClear) Execute(ctx context.Context, e *Env) error {
-	if c.Filter == "" { // probably an unset shell variable, which must not count as #
-		return UsageError("the filter is empty\nuse '#' to clear all retained messages")
-	}
 	var found counted
 	query := params("filter", c.Filter)
 	if err := e.API.Get(ctx, "/retained/count", query, &found); err != nil {

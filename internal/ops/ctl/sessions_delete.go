@@ -12,14 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
-// sessionsDelete has pointers for its filters, to tell an empty value from an absent one.
 type sessionsDelete struct {
 	confirmation
-	ID           *string `arg:"" optional:"" help:"Client ID. Together with a filter, it means the same as --search."`
-	Offline      bool    `help:"Only sessions whose client is not connected."`
-	Search       *string `placeholder:"TEXT" help:"Only client IDs that begin with this text, or *text* for any part of them."`
-	User         *string `placeholder:"NAME" help:"Only sessions of this user."`
-	Subscription *string `placeholder:"FILTER" help:"Only sessions that subscribe to this filter, or to a filter that matches this topic."`
+	ID           string `arg:"" optional:"" help:"Client ID. Together with a filter, it means the same as --search."`
+	Offline      bool   `help:"Only sessions whose client is not connected."`
+	Search       string `placeholder:"TEXT" help:"Only client IDs that begin with this text, or *text* for any part of them."`
+	User         string `placeholder:"NAME" help:"Only sessions of this user."`
+	Subscription string `placeholder:"FILTER" help:"Only sessions that subscribe to this filter, or to a filter that matches this topic."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -31,36 +30,28 @@ func (*sessionsDelete) Help() string {
 
 // Execute implements Command.
 func (c *sessionsDelete) Execute(ctx context.Context, e *Env) error {
-	switch hasFilter := c.Offline || cmp.Or(c.Search, c.User, c.Subscription) != nil; {
+	switch hasFilter := c.Offline || cmp.Or(c.Search, c.User, c.Subscription) != ""; {
 	case hasFilter:
 		return c.deleteMatching(ctx, e)
-	case c.ID == nil:
+	case c.ID == "":
 		return UsageError("specify a client ID, or select sessions with --offline, --search, --user or --subscription")
 	}
 
-	if err := c.confirm(ctx, e, fmt.Sprintf("delete the session of client %q and its pending messages", *c.ID)); err != nil {
+	if err := c.confirm(ctx, e, fmt.Sprintf("delete the session of client %q and its pending messages", c.ID)); err != nil {
 		return err
 	}
 	var response object[admin.NodeRef]
-	if err := e.API.Delete(ctx, "/client", params("id", *c.ID), &response); err != nil {
+	if err := e.API.Delete(ctx, "/client", params("id", c.ID), &response); err != nil {
 		return err
 	}
-	return e.report(response, "deleted the session of client %q%s", *c.ID, onNode(response.value))
-}
-
-func (c *sessionsDelete) buildQuery() (url.Values, error) {
-	if c.ID != nil && c.Search != nil {
-		return nil, UsageError("specify either a client ID or --search")
-	}
-	selected := filters{"search": cmp.Or(c.Search, c.ID), "user": c.User, "subscription": c.Subscription}
-	return selected.query("offline", when(c.Offline, "true")), selected.checkForDeletion()
+	return e.report(response, "deleted the session of client %q%s", c.ID, onNode(response.value))
 }
 
 func (c *sessionsDelete) deleteMatching(ctx context.Context, e *Env) error {
-	query, err := c.buildQuery()
-	if err != nil {
-		return err
+	if c.ID != "" && c.Search != "" {
+		return UsageError("specify either a client ID or --search")
 	}
+	query := params("search", cmp.Or(c.Search, c.ID), "user", c.User, "subscription", c.Subscription, "offline", when(c.Offline, "true"))
 	selected, err := selectSessions(ctx, e, query)
 	if err != nil {
 		return err

@@ -6,14 +6,11 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -85,9 +82,6 @@ func TestDeleteSessionsRefusesMistakes(t *testing.T) {
 	n.storeOfflineSessions("ann", "a", "old-1", "old-2")
 	for line, want := range map[string]string{
 		"--yes":                      "specify a client ID, or select sessions",
-		"--yes|--offline|":           "the search is empty",
-		"--yes|--offline|--user=":    "the user is empty",
-		"--yes|--subscription=":      "the subscription is empty",
 		"--yes|old-1|--search|old-":  "either a client ID or --search",
 		"--yes|--subscription|a/#/b": "invalid subscription",
 		"--yes|old-*":                "client not found",
@@ -189,31 +183,9 @@ func TestDeleteSessionsChecksEachSession(t *testing.T) {
 	n.expectSessions("$bridge/cloud pump")
 }
 
-func TestEmptyFilterWidensNoDeletion(t *testing.T) {
+func TestClearingDelayedMessagesNeedsAFilter(t *testing.T) {
 	n := start(t, admintest.Options{})
-	for line, want := range map[string]string{
-		"delayed|clear|-y|--client=": "use '#'", "delayed|clear|-y|--client=|": "use '#'", "bridges|discard|-y|hub|": "is empty",
-	} {
-		err := n.execute(t.Context(), ctl.Env{Stdout: io.Discard}, strings.Split(line, "|")...)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v", line, err)
-		}
+	if err := n.execute(t.Context(), ctl.Env{Stdout: io.Discard}, "delayed", "clear", "-y"); !strings.Contains(fmt.Sprint(err), "use '#'") {
+		t.Errorf("got %v", err)
 	}
-}
-
-func TestEmptyFilterBesideAnotherIsIgnored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := start(t, admintest.Options{Session: func(o *session.Options) {
-			o.DelayedPublish, o.DelayedLimits = true, delayed.Limits{Messages: 10, Bytes: 1000}
-		}})
-		for _, id := range []string{"a", "b", "c"} {
-			n.Connect(id).Publish("$delayed/3600/"+id+"/x", "on", 1)
-		}
-		for _, filters := range [][]string{{"a/#", "--client", ""}, {"", "--client", "b"}} {
-			out := n.output(ctl.Env{}, append([]string{"delayed", "clear", "--yes"}, filters...)...)
-			if out != "canceled 1 delayed message\n" {
-				t.Errorf("%q: %s", filters, out)
-			}
-		}
-	})
 }

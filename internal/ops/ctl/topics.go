@@ -20,7 +20,7 @@ type Topics struct {
 
 type topicsList struct {
 	limited
-	Words []string `arg:"" optional:"" sep:"none" help:"Words that must all occur somewhere in the topic, in any case."`
+	Words []string `arg:"" optional:"" sep:"none" mayBeEmpty:"" help:"Words that must all occur somewhere in the topic, in any case."`
 }
 
 // Execute implements Command.
@@ -38,7 +38,7 @@ func (c *topicsList) Execute(ctx context.Context, e *Env) error {
 
 type topicsTree struct {
 	limited
-	Branch string `arg:"" optional:"" help:"Branch to list, such as fleet/7. Default: the first level."`
+	Branch string `arg:"" optional:"" mayBeEmpty:"" help:"Branch to list, such as fleet/7. Default: the first level."`
 }
 
 // Execute implements Command.

@@ -33,7 +33,7 @@ const userPage = 10_000
 
 type usersList struct {
 	limited
-	Search string `arg:"" optional:"" help:"Only users whose name contains this text."`
+	Search string `arg:"" optional:"" mayBeEmpty:"" help:"Only users whose name contains this text."`
 }
 
 // Execute implements Command.
