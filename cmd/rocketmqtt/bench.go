@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 type benchCommand struct {
@@ -66,8 +67,8 @@ func (b *benchCommand) check() error {
 		return usageError("-q %d: want 0, 1 or 2", b.QoS)
 	case b.Time <= 0:
 		return usageError("--time: must be greater than zero")
-	case b.Size < benchHeader:
-		return usageError("--size %d: want at least %d", b.Size, benchHeader)
+	case b.Size < benchHeader || b.Size > mqtt.MaxLength:
+		return usageError("--size %d: want at least %d, and at most %d", b.Size, benchHeader, mqtt.MaxLength)
 	case strings.ContainsAny(b.Topic, "+#"):
 		return usageError("-t %s: want a topic, not a filter", b.Topic)
 	}

@@ -2,8 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,15 +13,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/mosquittodb"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/userfile"
 )
 
 type importCommand struct {
@@ -53,7 +47,7 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 	}()
 	c.locate(toFill) // reading the file can already need the configuration
 	file, saved, err := c.open()
-	if err == nil && dynsec.Matches(startOf(file)) && !exportfile.Matches(startOf(file)) {
+	if err == nil && isSecurityFile(startOf(file)) {
 		return reportError(stderr, c.importSecurity(file, stdout))
 	}
 	var report *transfer.Report
@@ -85,93 +79,14 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 	return reportError(stderr, err)
 }
 
-// open returns the uncompressed input in a form that can be read more than once. saved is when the
-// input was last modified, if it is a file.
-func (c *importCommand) open() (file *io.SectionReader, saved time.Time, err error) {
-	f := os.Stdin
-	if c.File != "-" {
-		f, err = os.Open(c.File)
-		if err != nil {
-			return nil, saved, errors.Unwrap(err) // the caller adds the name
-		}
-		c.opened = append(c.opened, f)
-	}
-	info, err := f.Stat()
-	switch {
-	case err != nil:
-		return nil, saved, err
-	case info.IsDir():
-		return nil, saved, errors.New("this is a directory; name the file in it")
-	case info.Mode().IsRegular():
-		file, saved = io.NewSectionReader(f, 0, info.Size()), info.ModTime()
-	default:
-		file, err = c.spool(func(w io.Writer) error { _, err := io.Copy(w, f); return err })
-	}
-	if err != nil || !bytes.HasPrefix(startOf(file), []byte("\x1f\x8b")) {
-		return file, saved, err
-	}
-	zipped, err := gzip.NewReader(file)
-	if err == nil {
-		file, err = c.spool(func(w io.Writer) error { _, err := io.Copy(w, zipped); return err }) //nolint:gosec // the operator's own file
-	}
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the compressed file is truncated")
-	}
-	return file, saved, err
-}
-
-// spool returns what write writes, in a temporary file.
-func (c *importCommand) spool(write func(io.Writer) error) (*io.SectionReader, error) {
-	f, err := transfer.TempFile(os.TempDir())
-	if err != nil { // a container may have no writable directory except dataDir
-		cfg, _, invalid := c.load()
-		if invalid != nil {
-			return nil, err
-		}
-		f, err = transfer.TempFile(cfg.Store.DataDir)
-		if err != nil {
-			f, err = transfer.TempFile(node.ScratchDir(cfg))
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	c.opened = append(c.opened, f)
-	if err := write(f); err != nil {
-		return nil, err
-	}
-	size, err := f.Seek(0, io.SeekCurrent)
-	return io.NewSectionReader(f, 0, size), err
-}
-
-// startOf returns the first bytes of a file. Whatever reads the file next reports a read error.
-func startOf(file *io.SectionReader) []byte {
-	start := make([]byte, 4096)
-	n, _ := file.ReadAt(start, 0)
-	return start[:n]
-}
-
-// rewound returns a reader for file that is at its beginning.
-func rewound(file *io.SectionReader) io.Reader { return io.NewSectionReader(file, 0, file.Size()) }
-
-// prepare converts the input to an export if necessary, and verifies it.
+// prepare converts a mosquitto.db to an export, and verifies the export.
 func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.SectionReader, _ *transfer.Report, err error) {
-	switch start, db := startOf(file), file; {
-	case len(start) == 0:
-		return nil, nil, errors.New("the file is empty")
-	case mosquittodb.Matches(start):
+	if db := file; mosquittodb.Matches(startOf(db)) {
 		file, err = c.spool(func(w io.Writer) error {
 			o := mosquittodb.Options{Saved: saved, Incomplete: c.Incomplete}
 			o.Bridges, o.LocalIDs = c.bridges()
 			return mosquittodb.Convert(w, db, o)
 		})
-	case userfile.Matches(start):
-		return nil, nil, errors.New("this is a list of users; import it into a running broker with rocketmqtt users import")
-	case textfile.CheckPasted(start) != nil:
-		return nil, nil, textfile.CheckPasted(start)
-	case !exportfile.Matches(start):
-		return nil, nil, errors.New("this is not an export, a mosquitto.db or a dynamic-security.json, or it is truncated; " +
-			"for the archive of a backup, use rocketmqtt restore")
 	}
 	if errors.Is(err, mosquittodb.ErrIncomplete) {
 		err = fmt.Errorf("%w\nstop mosquitto, and use the file that it then writes; if there is no better file, pass --incomplete", err)

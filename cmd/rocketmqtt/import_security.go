@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
@@ -21,25 +20,16 @@ type securityFlags struct {
 	ACLFile      string `name:"acl-file" placeholder:"FILE" help:"For dynamic-security.json: the ACL file to create. Default: acl.conf."`
 }
 
-// maxSecurityFile limits the size of a dynamic-security.json, which is decoded in memory.
-const maxSecurityFile = 256 << 20
-
 // importSecurity converts a dynamic-security.json to a password file and an ACL file.
 func (c *importCommand) importSecurity(file *io.SectionReader, stdout io.Writer) error {
-	if file.Size() > maxSecurityFile {
-		return fmt.Errorf("%s is larger than %d bytes", c.File, maxSecurityFile)
-	}
-	text, err := io.ReadAll(rewound(file))
-	if err == nil {
-		text, err = textfile.Decode(c.File, text)
+	result, err := c.convertSecurity(file)
+	if errors.Is(err, dynsec.ErrTooLarge) {
+		err = fmt.Errorf("%w; store its users with rocketmqtt users import, and write aclFile with pattern lines", err)
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("%w\nnothing was imported", err)
 	}
-	result, err := dynsec.Convert(text)
-	if err != nil {
-		return fmt.Errorf("%s: %w\nnothing was imported", c.File, err)
-	}
+
 	passwords, acl := cmp.Or(c.PasswordFile, "passwords"), cmp.Or(c.ACLFile, "acl.conf")
 	if passwords == acl {
 		return usageError("--password-file and --acl-file must differ")
@@ -66,14 +56,34 @@ func (c *importCommand) importSecurity(file *io.SectionReader, stdout io.Writer)
 	return err
 }
 
+func (c *importCommand) convertSecurity(file *io.SectionReader) (*dynsec.Result, error) {
+	if file.Size() > dynsec.MaxBytes {
+		return nil, fmt.Errorf("%s: %w: it has more than %d MiB", c.File, dynsec.ErrTooLarge, dynsec.MaxBytes>>20)
+	}
+	text := make([]byte, file.Size())
+	_, err := io.ReadFull(rewound(file), text)
+	if err == nil {
+		text, err = textfile.Decode(c.File, text)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	result, err := dynsec.Convert(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.File, err)
+	}
+	return result, nil
+}
+
 // createFiles writes the files, unless one of them exists with other contents.
 func (c *importCommand) createFiles(paths []string, contents [][]byte) error {
 	if c.DryRun {
 		return nil
 	}
 	for i, path := range paths {
-		old, err := os.ReadFile(path) //nolint:gosec // the operator chose the path
-		if err == nil && len(old) > 0 && !bytes.Equal(old, contents[i]) {
+		old, err := textfile.Read(path, int64(len(contents[i])))
+		if errors.Is(err, textfile.ErrTooLarge) || (len(old) > 0 && !bytes.Equal(old, contents[i])) {
 			return fmt.Errorf(
 				"%s exists, and nothing was imported; move it away, or choose other names with --password-file and --acl-file", path)
 		}

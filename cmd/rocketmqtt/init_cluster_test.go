@@ -25,7 +25,7 @@ func TestInitNewCluster(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
 	for flags, want := range map[string]string{
-		"=": "host:port", "=;": "host:port", "=localhost:x": "host:port", "=a:secret@localhost:1": "host:port",
+		"=": "is empty", "=;": "host:port", "=localhost:x": "host:port", "=a:secret@localhost:1": "host:port",
 		"=localhost:1 --ca-key conf/key": "which every node gets", "=localhost:1 --data-dir d": "together",
 		"=localhost:1 --renew": "together",
 	} {

@@ -101,13 +101,16 @@ func (p *passwdRun) run() error {
 	return err
 }
 
+// maxPasswordFile is the size of the largest password file that a broker loads.
+const maxPasswordFile = 256 << 20
+
 // readFile returns the text of the file as the broker reads it, because editing other bytes would
 // damage the file, or miss the user. With -c, the file is only a source of a hash to reuse.
 func (p *passwdRun) readFile() ([]byte, error) {
 	if info, err := os.Stat(p.path); p.Create && (err != nil || !info.Mode().IsRegular()) {
 		return nil, nil
 	}
-	b, err := os.ReadFile(p.path)
+	b, err := textfile.Read(p.path, maxPasswordFile)
 	if err == nil {
 		b, err = textfile.Decode(p.File, b)
 	}

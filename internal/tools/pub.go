@@ -1,15 +1,10 @@
 package tools
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"iter"
-	"os"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -98,30 +93,6 @@ func (o *options) publishPacket() mqtt.Publish {
 	}
 }
 
-// readPayload returns the payload of every source except -l.
-func (o *options) readPayload() (payload []byte, err error) {
-	switch o.source {
-	case fromStdin:
-		const text = "Error loading input from stdin.\n"
-		payload, err = io.ReadAll(io.LimitReader(o.Stdin, mqtt.MaxLength+1))
-		if err != nil {
-			return nil, badSetup(text, err)
-		}
-		if len(payload) == 0 && o.Mosquitto {
-			return nil, badSetup("Error: Zero length input.\n"+text, nil)
-		}
-		return payload, nil
-	case fromFile:
-		payload, err = os.ReadFile(o.message)
-		if err != nil {
-			return nil, badSetup(fmt.Sprintf("Error: Unable to open file \"%[1]s\".\nError loading input file \"%[1]s\".\n", o.message),
-				err)
-		}
-		return payload, nil
-	}
-	return []byte(o.message), nil
-}
-
 // repeated returns an iterator over the repetitions of a payload.
 func (o *options) repeated(ctx context.Context, payload []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
@@ -130,27 +101,6 @@ func (o *options) repeated(ctx context.Context, payload []byte) iter.Seq2[[]byte
 				return
 			}
 			if !yield(payload, nil) {
-				return
-			}
-		}
-	}
-}
-
-// lines returns an iterator over the lines of standard input, without their line endings.
-func (o *options) lines() iter.Seq2[[]byte, error] {
-	ending := "\r\n"
-	if o.Mosquitto {
-		ending = "\n"
-	}
-	return func(yield func([]byte, error) bool) {
-		lines := bufio.NewReader(o.Stdin)
-		for {
-			line, err := lines.ReadBytes('\n')
-			if err != nil && !errors.Is(err, io.EOF) {
-				yield(nil, err)
-				return
-			}
-			if (len(line) > 0 && !yield(bytes.TrimRight(line, ending), nil)) || err != nil {
 				return
 			}
 		}
@@ -239,7 +189,7 @@ func (p *publisher) checkLimits(m *mqtt.Publish) error {
 	header := *m
 	header.Payload = nil
 	if len(header.Append(nil, p.version))+len(m.Payload) > mqtt.MaxLength {
-		return badSetup("", fmt.Errorf("the message is larger than the %d bytes that MQTT allows", mqtt.MaxLength))
+		return badSetup("", errTooLarge)
 	}
 	return nil
 }

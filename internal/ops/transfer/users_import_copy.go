@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
@@ -38,17 +39,19 @@ func (c *secretCopy) keystream() cipher.Stream {
 	return cipher.NewCTR(c.key, make([]byte, aes.BlockSize))
 }
 
-// fill writes the contents. It must be called only once.
+// fill writes the contents, unless they begin in an unknown format. It must be called only once.
 func (c *secretCopy) fill(in io.Reader, budget Budget) error {
-	encrypted := cipher.StreamReader{S: c.keystream(), R: io.LimitReader(in, MaxUsersFile+1)}
-	n, err := io.Copy(&spoolWriter{file: c.file, budget: budget}, encrypted)
-	switch {
-	case err != nil:
-		return fmt.Errorf("store a copy of the file: %w", err)
-	case n > MaxUsersFile:
+	limited := &io.LimitedReader{R: in, N: MaxUsersFile + 1}
+	spool := &spoolWriter{file: c.file, budget: budget}
+	encrypted := cipher.StreamWriter{S: c.keystream(), W: spool}
+	err := userfile.CheckFormat(io.TeeReader(limited, encrypted))
+	if err == nil {
+		_, err = io.Copy(encrypted, limited)
+	}
+	if limited.N == 0 {
 		return fmt.Errorf("%w: it is larger than %d MiB: split it", userfile.ErrInvalid, MaxUsersFile>>20)
 	}
-	return nil
+	return cmp.Or(spool.err, err)
 }
 
 func (c *secretCopy) open() io.Reader {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/userfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -105,5 +106,16 @@ func TestPasswordsDoNotReachTheDisk(t *testing.T) {
 	testutil.Must(t, c.fill(plainUsers(1), nil))
 	if b, err := io.ReadAll(io.NewSectionReader(c.file, 0, 100)); err != nil || len(b) == 0 || strings.Contains(string(b), "secret") {
 		t.Fatalf("%q, %v", b, err)
+	}
+}
+
+func TestForeignFileIsNotCopied(t *testing.T) {
+	c, err := newSecretCopy(t.TempDir())
+	testutil.Must(t, err)
+	defer c.close()
+	const size = 8 << 20
+	in := bytes.NewReader(make([]byte, size))
+	if err := c.fill(in, nil); !errors.Is(err, userfile.ErrInvalid) || in.Len() < size/2 {
+		t.Errorf("%v, with %d bytes left", err, in.Len())
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// ErrInvalid is wrapped by the errors of Convert.
+// ErrInvalid is wrapped by the errors of Convert, unless ErrTooLarge is.
 var ErrInvalid = errors.New("not a valid dynamic-security.json")
 
 // config is the file. Like the plugin's parser, encoding/json ignores the case of names.
@@ -106,6 +106,10 @@ func Matches(start []byte) bool {
 }
 
 func parse(text []byte) (*config, error) {
+	if err := checkEntries(text); err != nil {
+		return nil, err
+	}
+
 	c := &config{roles: map[string]*role{}, groups: map[string]*group{}, member: map[string][]reference{}}
 	err := json.Unmarshal(text, c)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {

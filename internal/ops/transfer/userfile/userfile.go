@@ -92,6 +92,15 @@ func NewReader(in io.Reader) *Reader {
 	return r
 }
 
+// CheckFormat reads only as much of a file as it takes to recognize its format. It returns an error
+// if there is none.
+func CheckFormat(in io.Reader) error {
+	if err := NewReader(in).err; !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
 // Users yields the valid rows and skips the others. A caller that must not act on an invalid file
 // therefore reads the file twice.
 func (r *Reader) Users(yield func(User) bool) {
