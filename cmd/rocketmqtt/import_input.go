@@ -62,7 +62,8 @@ func (c *importCommand) open() (file *io.SectionReader, saved time.Time, err err
 
 // copyStream copies a pipe or a compressed file, once its first bytes have shown a known format.
 func (c *importCommand) copyStream(in *bufio.Reader) (*io.SectionReader, error) {
-	if magic, _ := in.Peek(len(gzipMagic)); string(magic) == gzipMagic { // the next read repeats an error
+	magic, _ := in.Peek(len(gzipMagic)) // the next read repeats an error
+	if string(magic) == gzipMagic {
 		unzipped, err := gzip.NewReader(in)
 		if err != nil {
 			return nil, err

@@ -65,7 +65,7 @@ func newLocalNode(cfg *config.Config) *localNode {
 		}
 		return new(net.Dialer).DialContext(ctx, "unix", node.SocketPath(cfg))
 	})
-	exporter.DisableKeepAlives, socket.DisableKeepAlives = true, true // leave no idle connections behind
+	exporter.DisableKeepAlives, socket.DisableKeepAlives = true, true // leave no idle connections
 	n.exporter.Transport, n.socket.Transport = exporter, socket
 	return n
 }

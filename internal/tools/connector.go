@@ -140,7 +140,8 @@ func (c *Connector) setCredentials(p *mqtt.Connect) {
 	if user != "" && o.password == nil {
 		password = os.Getenv("MQTT_PASSWORD")
 	}
-	if o.user == nil && c.node.Credentials != nil { // an empty -u must not act as the configured user
+	// An empty -u must not act as the configured user.
+	if o.user == nil && c.node.Credentials != nil {
 		if signer, signature := c.node.Credentials(string(p.ClientID)); signer != "" {
 			user, password = signer, signature
 		}

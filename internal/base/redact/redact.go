@@ -23,7 +23,8 @@ func URL(rawURL string) string {
 // Origin returns the scheme and the host of a URL in lowercase, or "" if the URL is invalid. Nodes
 // of different releases compare the result, so its format must not change.
 func Origin(rawURL string) string {
-	base, _, _ := strings.Cut(rawURL, "?") // a hook's query may contain placeholders that make it invalid
+	// A hook's query may contain placeholders that make it invalid.
+	base, _, _ := strings.Cut(rawURL, "?")
 	u, err := url.Parse(base)
 	if err != nil {
 		return ""
