@@ -93,9 +93,13 @@ func (c *client) request(s step) {
 	m.copies, m.receipt = 1, true
 	r := &call{span: since(w.now()), command: m, device: c.device, named: s.has("named"), silent: s.has("silent")}
 	w.calls = append(w.calls, r)
+	client := ""
+	if r.named {
+		client = fmt.Sprintf(`,"client":%q`, c.name)
+	}
 	response, err := b.node(s).api("POST", "/request", fmt.Appendf(nil,
-		`{"topic":%q,"payload":%q,"responseTopic":%q,"timeout":%d,"receipt":true,"client":%q}`,
-		m.topic, m.payload(), responseTopicOf(m), wholeSeconds(m.expiry), map[bool]string{true: c.name}[r.named]))
+		`{"topic":%q,"payload":%q,"responseTopic":%q,"timeout":%d,"receipt":true%s}`,
+		m.topic, m.payload(), responseTopicOf(m), wholeSeconds(m.expiry), client))
 	r.to = w.now()
 	_ = json.Unmarshal(response, &r.response) // there may be no response
 	w.track(m, response)
