@@ -86,6 +86,9 @@ func (n *releasedNode) checkAll() {
 	if n.format >= 6 {
 		n.checkMarkedWills()
 	}
+	if n.format >= 8 {
+		n.checkCopies()
+	}
 
 	expectBanned(n.t, n.node.TCP, "stolen")
 	n.expectText(n.run("bans", "list", "--json"), `"purge":true`)

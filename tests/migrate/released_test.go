@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// These directories hold data that the binaries of versions 0.4 to 0.7 wrote. Do not
+// These directories hold data that the binaries of versions 0.4 to 0.8 wrote. Do not
 // regenerate it, because it stands for the data that users have. record.sh in each directory ran
 // one scenario on each store, and ended it with kill -9. The backup and the export were taken just
 // before that. The RocketMQ brokers were in memory, and brokers.json in rocketmq.zip has their
@@ -26,6 +26,7 @@ const (
 	samples05 = "testdata/e3e72807/"
 	samples06 = "testdata/5fe25d37/"
 	samples07 = "testdata/dab92286/"
+	samples08 = "testdata/4e0bdac2/"
 )
 
 // recording holds the values that record.sh printed for one store.
@@ -60,6 +61,10 @@ func standaloneRecordings() []recording {
 			release: "0.7", format: 7, dir: samples07, stalledJobs: []int{1, 4}, generated: "BVNFALYEPK3LCKTVNY572FPFC6",
 			acknowledged: "log-0-90-fffeb5359365d69b-1a2e0d41312", pending: "log-0-96-fffec2a44da581a3-1a2e0d4138f",
 		},
+		{
+			release: "0.8", format: 8, dir: samples08, stalledJobs: []int{1, 4}, generated: "LBHEUOSHTFJGSUXZ7MWVOXZAY7",
+			acknowledged: "log-0-115-fffe31670cc970c8-1a2f6ff74e6", pending: "log-0-120-fffe08d742077cc9-1a2f6ff753d",
+		},
 	}
 }
 
@@ -84,6 +89,11 @@ func rocketMQRecordings() []recording {
 			release: "0.7", format: 7, dir: samples07, stalledJobs: []int{1, 4}, beforeSnapshot: 91, retainedInView: 5,
 			acknowledged: queue + "8-fffe9bdeae875f00-1a2e0d43252", pending: queue + "9-fffe0abc701793c7-1a2e0d4328f",
 			generated: "PJL7ALH6HOFLXP5V5AG2DAMTXK",
+		},
+		{
+			release: "0.8", format: 8, dir: samples08, stalledJobs: []int{0, 2}, beforeSnapshot: 108, retainedInView: 5,
+			acknowledged: queue + "8-fffe09594b122fbe-1a2f6ff910b", pending: queue + "9-fffe795d56f1d7cb-1a2f6ff913c",
+			repeatsConnect: true, generated: "U3BD27LNVV44OBMYUWTQCRXGVB",
 		},
 	}
 }
