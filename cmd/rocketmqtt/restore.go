@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -26,7 +27,7 @@ type restoreCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*restoreCommand) Help() string {
 	return "The broker must be stopped. Nothing changes unless the whole archive is valid. " +
-		"Users that were revoked after the backup return. " +
+		"The directory's later deletions, password changes and bans are kept. " +
 		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --conf /etc/rocketmqtt"
 }
 
@@ -65,7 +66,6 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr i
 		return err
 	}
 	meter.follow(r)
-	r.Lists = node.StoppedLists()
 	if c.VerifyOnly {
 		return verifyArchive(r, meter, stderr)
 	}
@@ -73,6 +73,7 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr i
 }
 
 func verifyArchive(r *backup.Reader, meter *archiveMeter, stderr io.Writer) error {
+	r.Lists = node.StoppedLists()
 	err := r.Rehearse(node.ScratchDir(&config.Config{}))
 	meter.clear()
 	switch {
@@ -108,7 +109,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	if err := c.prepareDataDir(dir); err != nil {
 		return err
 	}
-	replaced, err := r.Restore(dir, c.Force)
+	replaced, lists, err := node.Restore(r, dir, c.Force, time.Now)
 	if err != nil {
 		return c.adviseOnDataDir(err, cfg)
 	}
@@ -118,7 +119,9 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)
 	}
-	warnAboutRestoredLists(stderr, dir, replaced)
+	for i := range lists {
+		reportRestoredList(meter.w, stderr, &lists[i], dir)
+	}
 	return nil
 }
 

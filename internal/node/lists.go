@@ -27,6 +27,7 @@ type storedList struct {
 	open       func(n *Node, path string) error
 	of         func(n *Node) journaled // the list that open has loaded
 	repair     func(path string, data []byte) error
+	carry      func(path string, from replica.Replaced) (replica.Carried, error)
 	loss       string // what a repair may have done
 }
 
@@ -41,12 +42,12 @@ type journaled interface {
 func storedLists() []storedList {
 	return []storedList{
 		{
-			name: "bans", file: BansFile, format: ban.Format(), open: (*Node).openBans, repair: ban.Repair,
+			name: "bans", file: BansFile, format: ban.Format(), open: (*Node).openBans, repair: ban.Repair, carry: ban.Carry,
 			of:   func(n *Node) journaled { return n.bans },
 			loss: "bans may have been lifted or restored",
 		},
 		{
-			name: "users", file: users.FileName, format: users.Format(), open: (*Node).openUsers, repair: users.Repair,
+			name: "users", file: users.FileName, format: users.Format(), open: (*Node).openUsers, repair: users.Repair, carry: users.Carry,
 			of:   func(n *Node) journaled { return n.users },
 			loss: "users may be missing, and recently revoked passwords may have returned",
 		},

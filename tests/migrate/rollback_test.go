@@ -4,14 +4,11 @@ package migrate_test
 
 import (
 	"bytes"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -67,7 +64,7 @@ func TestPacketIDsOfACopy(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsAboutBans(t *testing.T) {
+func TestRestoreKeepsBans(t *testing.T) {
 	t.Parallel()
 	n, dir := newUserNode(t).start(), t.TempDir()
 	empty, full := filepath.Join(dir, "empty.tar"), filepath.Join(dir, "full.tar")
@@ -77,11 +74,8 @@ func TestRestoreWarnsAboutBans(t *testing.T) {
 	n.expect(0, []string{"bans", "add", "--yes", "user", "late"})
 	n.Stop()
 	newUserNode(t).expect(0, []string{"restore", full}, "banned since then can connect again", "rocketmqtt bans")
-	out := n.expect(0, []string{"restore", "--force", "--quiet", full}, "the bans are back", "cp -p")
-	n.expect(0, []string{"restore", "--force", empty}, "the backup has no bans", "cp -p")
-
-	words := strings.Split(out, `"`) // follow the remedy of the first restore
-	testutil.Must(t, os.WriteFile(filepath.Join(words[3], filepath.Base(words[1])), readFile(t, words[1]), 0o600))
+	n.expect(0, []string{"restore", "--force", full}, "bans since the backup: 1 added")
+	n.expect(0, []string{"restore", "--force", empty}, "bans since the backup: 2 added")
 	n.Start()
 	n.expect(0, []string{"bans", "list"}, "early", "late")
 }

@@ -124,7 +124,7 @@ func TestExportWithUsersNeedsTheLoginMethod(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsAboutUsers(t *testing.T) {
+func TestRestoreKeepsDeletions(t *testing.T) {
 	t.Parallel()
 	n, empty := newUserNode(t).start(), filepath.Join(t.TempDir(), "empty.tar")
 	out := n.expect(0, []string{"backup", empty}) + newUserNode(t).expect(0, []string{"restore", empty})
@@ -143,16 +143,47 @@ func TestRestoreWarnsAboutUsers(t *testing.T) {
 			n.saveTo(how, inPlace)
 		}
 	}
-	newUserNode(t).expect(0, []string{"restore", full}, "revoked since then can connect again", "repeat the later deletions")
-	out = n.expect(0, []string{"restore", "--force", "--quiet", full}, "old passwords", "cp -p")
-	n.Start()
-	n.expectLogin(true, "pump-1", "first")
-	n.Stop()
-	n.expect(0, []string{"restore", "--force", empty}, "the backup has no users", "cp -p")
 
-	words := strings.Split(out, `"`) // follow the remedy of the first restore
-	testutil.Must(t, os.WriteFile(filepath.Join(words[3], filepath.Base(words[1])), readFile(t, words[1]), 0o600))
+	// On a new machine, the operator follows the warning.
+	moved := newUserNode(t)
+	moved.expect(0, []string{"restore", full}, "revoked since then can connect again", "copy it into")
+	testutil.Must(t, os.WriteFile(filepath.Join(moved.options.Dir, "users.tsv"), readFile(t, filepath.Join(n.options.Dir, "users.tsv")), 0o600))
+	moved.expect(0, []string{"restore", "--force", full}, "0 added, 0 changed, 1 deleted", "(pump-1)", "to undo a mistaken deletion")
+	moved.start().expectLogin(false, "pump-1", "first")
+
+	if out := n.expect(0, []string{"restore", "--force", "--quiet", empty}); out != "" {
+		t.Errorf("with --quiet: %s", out)
+	}
 	n.Start()
 	n.expectLogin(false, "pump-1", "first")
 	n.expectLogin(true, "pump 2", "sec:ond")
+	n.Stop()
+
+	// "Undo a mistaken deletion" in the manual removes the first line and that of the user.
+	journal := filepath.Join(n.options.Dir, "users.tsv")
+	lines := slices.Collect(strings.Lines(string(readFile(t, journal))))[1:]
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "pump-1\t") })
+	testutil.Must(t, os.WriteFile(journal, []byte(strings.Join(lines, "")), 0o600))
+	testutil.Must(t, os.Remove(journal+".witness"))
+	n.expect(0, []string{"restore", "--force", full})
+	n.Start()
+	n.expectLogin(true, "pump-1", "first")
+}
+
+func TestRestoreOverDamagedLists(t *testing.T) {
+	t.Parallel()
+	n := newUserNode(t).start()
+	n.importUsers(mosquittoUsers)
+	archive := n.save("backup")
+	n.revoke("pump-1")
+	n.banUser("zähler")
+	n.banUser("mallory")
+	n.Kill()
+
+	// The witness still has the deletion.
+	testutil.Must(t, os.Remove(filepath.Join(n.options.Dir, "users.tsv")))
+	testutil.Must(t, os.Mkdir(filepath.Join(n.options.Dir, "users.tsv"), 0o700))
+	loseLastLine(t, filepath.Join(n.options.Dir, "bans.jsonl"))
+	n.expect(0, []string{"restore", "--force", archive}, "changes of the users since the backup may be lost", "bans.jsonl: the list is damaged")
+	n.start().expectLockouts()
 }

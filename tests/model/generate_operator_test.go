@@ -18,7 +18,7 @@ var operatorFeatures = []feature{
 	{"settings", 15, 3, (*generator).changeSetting},
 	{"rollback", 10, 3, func(g *generator) {
 		if slices.ContainsFunc(g.script, func(s step) bool { return s.verb() == "backup" }) && g.chance(70) {
-			g.add("restore older")
+			g.add("restore older", g.maybe(50, "force"))
 		} else {
 			g.add("backup")
 		}

@@ -99,6 +99,7 @@ type device struct {
 	grants      []grant
 	bans        spans
 	purges      []purge
+	disownings  spans // the rollbacks that may have removed its state, because its user was deleted
 	kicks       spans // the operator may have disconnected it
 	skips       spans // it sent a message that is too large
 	actions     []action

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 )
 
@@ -46,8 +48,9 @@ func (b *broker) backUp() {
 	a.data, b.archive = b.download("/backup"), a
 }
 
-// restore moves the broker to a new machine. Unless the backup is an older one, the clients see
-// nothing that happens after it has begun, so to them it must look like a crash.
+// restore moves the broker to a new machine, or with force replaces its directory. Unless the
+// backup is an older one, the clients see nothing that happens after it has begun, so to them it
+// must look like a crash.
 func (b *broker) restore(s step) {
 	w, p, older := b.w, b.nodes[0], s.has("older")
 	if b.clustered || (older && b.archive == nil) {
@@ -66,17 +69,11 @@ func (b *broker) restore(s step) {
 		b.backUp()
 	}
 	p.stop(true)
-	p.replaceDisk()
-	if ahead := b.archive.clockAhead; ahead != b.clock.ahead { // it tells the backup's age
-		b.clock.set(ahead, w.now())
-	}
-	r, err := backup.NewReader(bytes.NewReader(b.archive.data))
-	w.must("read the backup", err)
-	_, err = r.Restore(p.dataDir, false)
-	w.must("restore", err)
-	w.must("copy the restored files", copyDurably(p.disk, p.dataDir))
+	// An export lacks the bans, and a clock that is set now would age the replaced store too.
+	force := s.has("force") && b.archive.clockAhead == b.clock.ahead && !b.migrations.overlaps(since(b.archive.taken))
+	p.restoreArchive(force)
 	if older {
-		b.rollBack(b.archive)
+		b.rollBack(b.archive, force)
 		for _, plan := range w.plans {
 			defer w.beginChange(plan)()
 		}
@@ -86,15 +83,43 @@ func (b *broker) restore(s step) {
 	p.start()
 }
 
-// rollBack records that the broker has forgotten everything since a backup.
-func (b *broker) rollBack(a *archive) {
+// restoreArchive gives a stopped node a new disk with the backup. With force, the restore finds the
+// node's previous files there.
+func (p *process) restoreArchive(force bool) {
+	w, oldDir, oldDisk := p.w, p.dataDir, p.disk
+	p.replaceDisk()
+	if force {
+		_, _ = vfs.Clone(oldDisk, vfs.Default, oldDir, p.dataDir) // a failing disk must not prevent the restore
+		for _, l := range node.StoppedLists() {
+			for _, name := range l.Files {
+				_ = os.Rename(filepath.Join(oldDir, name), filepath.Join(p.dataDir, name)) // they are on the real disk, if anywhere
+			}
+		}
+	}
+	if ahead := p.archive.clockAhead; ahead != p.clock.ahead { // it tells the backup's age
+		p.clock.set(ahead, w.now())
+	}
+
+	r, err := backup.NewReader(bytes.NewReader(p.archive.data))
+	w.must("read the backup", err)
+	replaced, _, err := node.Restore(r, p.dataDir, force, p.systemTime)
+	w.must("restore", err)
+	w.must("delete the replaced files", os.RemoveAll(replaced))
+	w.must("copy the restored files", copyDurably(p.disk, p.dataDir))
+}
+
+// rollBack records that the broker has forgotten everything since a backup, except perhaps who may
+// connect.
+func (b *broker) rollBack(a *archive, keepsAccess bool) {
 	lost := span{a.taken, b.w.now()}
 	b.rollbacks, b.relapses = append(b.rollbacks, lost), append(b.relapses, lost)
 	for _, r := range b.rewinds {
 		r.confirmed = r.confirmed && !r.overlaps(lost)
 	}
-	for _, c := range b.w.userChanges[a.userChanges:] {
-		c.undone = min(c.undone, lost.to)
+	if !keepsAccess {
+		for _, c := range b.w.userChanges[a.userChanges:] {
+			c.undone = min(c.undone, lost.to)
+		}
 	}
 	for c, revisions := range a.revisions {
 		for _, r := range slices.Backward(revisions) {
@@ -106,6 +131,11 @@ func (b *broker) rollBack(a *archive) {
 	}
 	for _, c := range b.clients() {
 		c.rollBack(a, lost)
+		if keepsAccess {
+			c.keepAccess(a, lost)
+		} else {
+			c.rollBackBans(a, lost)
+		}
 	}
 }
 
@@ -129,6 +159,27 @@ func (c *client) rollBack(a *archive, lost span) {
 			c.purges[i].confirmed = never
 		}
 	}
+}
+
+// keepAccess repeats a purge that is still in effect, and ends the session of a deleted user. The
+// broker must then report that it has no session.
+func (c *client) keepAccess(a *archive, lost span) {
+	if c.mayPurge(at(never)) {
+		c.purges = append(c.purges, purge{since(lost.to), never})
+	}
+
+	changes := where(c.w.userChanges[a.userChanges:], func(u *userChange) bool { return u.user == c.name && u.undone == never })
+	mayDisown := func(u *userChange) bool {
+		return u.result == userDeleted || u.result == userCreated || u.result == resultUnknown
+	}
+	if slices.ContainsFunc(changes, mayDisown) {
+		c.disownings = append(c.disownings, lost)
+		c.giveUpSession()
+		c.mustClean = !slices.ContainsFunc(changes, func(u *userChange) bool { return u.result == userDeleted })
+	}
+}
+
+func (c *client) rollBackBans(a *archive, lost span) {
 	c.endBans(lost.to)
 	if a.banned[c] {
 		c.bans = append(c.bans, since(lost.to))
@@ -139,14 +190,16 @@ func (c *client) rollBack(a *archive, lost span) {
 }
 
 // applyRollbacks decides the fate of a message that was published after a backup that was restored.
-// A will or a delayed message that was waiting in the backup is published again.
+// A will or a delayed message that was waiting in the backup is published again, unless its user
+// has been deleted since, in which case it may never be.
 func (o *oracle) applyRollbacks(m *message) {
 	for _, lost := range m.from.site.rollbacks {
 		if !lost.overlaps(span{m.sent.from, m.published.to}) {
 			continue
 		}
 		waited := (m.willOf != nil || m.delayed()) && m.sent.from <= lost.from
-		if m.delayed() && m.accepted && m.arrived.to < lost.from && lost.to < m.published.from {
+		if m.delayed() && m.accepted && m.arrived.to < lost.from && lost.to < m.published.from &&
+			!slices.Contains(m.from.disownings, lost) {
 			continue
 		}
 		if m.copies > 1 && m.sent.to > lost.to {

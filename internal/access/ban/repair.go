@@ -12,11 +12,20 @@ import (
 // its witness.
 func Repair(path string, data []byte) error {
 	bans := salvage(data)
+	applyWitness(bans, path)
+	return rewrite(path, bans)
+}
+
+// applyWitness adds the bans of which only the witness of the journal at path has a copy.
+func applyWitness(bans map[Key]*Ban, path string) {
 	for key, b := range salvage(replica.Witnessed(path)) {
 		if old := bans[key]; !b.Lifted && (old == nil || b.compare(old) > 0) {
 			bans[key] = b
 		}
 	}
+}
+
+func rewrite(path string, bans map[Key]*Ban) error {
 	var lines []string
 	for _, b := range bans {
 		lines = append(lines, b.encode())

@@ -38,16 +38,16 @@ func Repair(path string, data []byte) error {
 	}
 
 	for line := range bytes.SplitSeq(replica.Witnessed(path), []byte("\n")) {
-		e, ok := parseEntry(line)
-		if !ok {
-			continue
-		}
-		// The witness may lack a later deletion, so it must not bring a user back.
-		old := entry(lines[e.name()])
-		revives := e.isLive() && !old.isLive()
-		if e.compare(old) > 0 && !revives {
+		if e, ok := parseEntry(line); ok && e.mayReplaceFromWitness(entry(lines[e.name()])) {
 			lines[e.name()] = string(e)
 		}
 	}
 	return Format().Rewrite(path, slices.Values(slices.Sorted(maps.Values(lines))))
+}
+
+// mayReplaceFromWitness reports whether e, which is from a witness, takes the place of old. The
+// witness may lack a later deletion, so it must not bring a user back.
+func (e entry) mayReplaceFromWitness(old entry) bool {
+	revives := e.isLive() && !old.isLive()
+	return e.compare(old) > 0 && !revives
 }

@@ -136,6 +136,18 @@ func (a *Admin) purgeWills(ctx context.Context, targets []ban.Key) error {
 	return nil
 }
 
+// PurgeRetained clears the retained messages of the purged publishers in a store that no Admin
+// manages yet.
+func PurgeRetained(ctx context.Context, s Store, bans *ban.List) error {
+	targets := bans.PurgeTargets()
+	if len(targets) == 0 {
+		return nil
+	}
+	a := &Admin{opts: Options{Store: s, Bans: bans}}
+	_, err := a.purgeRetained(ctx, targets)
+	return err
+}
+
 // purgeRetained clears the retained messages of the targets, and returns their number.
 func (a *Admin) purgeRetained(ctx context.Context, targets []ban.Key) (int, error) {
 	// The messages of older versions have only the hash of the client ID.

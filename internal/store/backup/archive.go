@@ -60,7 +60,8 @@ const (
 	stagingDir = "restore.tmp" // receives the files of an archive until it is verified
 	// exists while the directory has a mix of old and new files
 	incompleteMark = "restore.incomplete"
-	// exists from a restore until a broker has started with the directory
+	// exists from a restore until a broker has started with the directory; each of its lines names
+	// a user whose sessions that broker has to remove
 	restoredMark = "restore.done"
 	// followed by a time; holds the files that a restore replaced
 	replacedPrefix = "replaced-"

@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -77,5 +79,22 @@ func TestRehearsalWithoutATemporaryDirectory(t *testing.T) {
 		if err := readerOf(t, archive[:len(archive)/2]).Rehearse(scratch); !errors.Is(err, ErrTruncated) {
 			t.Errorf("a truncated archive: %v", err)
 		}
+	}
+}
+
+// However far a restore gets, the directory has a list from which the next one can carry over.
+func TestInterruptedRestoreLeavesTheLists(t *testing.T) {
+	s, dir, archive := sample(t)
+	testutil.Must(t, s.Close())
+	r := readerOf(t, archive)
+	r.CarryOver = func(string) ([]string, error) {
+		// This entry appears too late to be moved away, and stops the restore before any list is installed.
+		return nil, errors.Join(os.MkdirAll(filepath.Join(dir, "a", "x"), 0o700), os.Mkdir(filepath.Join(dir, stagingDir, "a"), 0o700))
+	}
+	if _, err := r.Restore(dir, true); err == nil || CheckComplete(dir) == nil {
+		t.Fatalf("the restore was not interrupted: %v", err)
+	}
+	if files := tree(t, dir); files["bans.jsonl"] != "bans.jsonl" {
+		t.Errorf("the directory has lost its list: %q", slices.Sorted(maps.Keys(files)))
 	}
 }

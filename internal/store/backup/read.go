@@ -30,6 +30,9 @@ type Reader struct {
 	Progress func(done int64)
 	// Lists are checked by Restore and Rehearse, in addition to the store.
 	Lists []List
+	// CarryOver, if not nil, lets Restore update the verified files in staging from the directory
+	// that they are about to replace. It returns the names for Disowned.
+	CarryOver func(staging string) (disowned []string, err error)
 	// LostRecords is set by Restore and Rehearse. The log lacked that many before the backup.
 	LostRecords int64
 

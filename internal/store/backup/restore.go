@@ -61,10 +61,10 @@ func (r *Reader) Restore(dir string, replace bool) (replaced string, err error) 
 	if err := r.checkUnpacked(local.NewUnpacked(vfs.Default, staging), staging); err != nil {
 		return "", err
 	}
-	if err := inheritOwner(filepath.Join(staging, local.HolesFile)); err != nil {
+	if err := r.completeStaging(staging); err != nil {
 		return "", err
 	}
-	return install(dir, old)
+	return r.install(dir, old)
 }
 
 // prepareDir creates dir if necessary. undo removes the directories that it created, and a lock
@@ -107,7 +107,7 @@ func listEntries(dir string) ([]string, error) {
 	return slices.DeleteFunc(names, staysInPlace), err
 }
 
-// unpack writes the data files to a new directory, and makes them durable.
+// unpack writes the data files to a new directory, and syncs them.
 func (r *Reader) unpack(staging string) error {
 	if err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700)); err != nil {
 		return err
@@ -120,11 +120,19 @@ func (r *Reader) unpack(staging string) error {
 		return err
 	}
 	defer root.Close() //nolint:errcheck // read-only
-	if err := r.each(func(name string, content io.Reader) error { return createFile(root, name, content, true) }); err != nil {
-		return err
+	return r.each(func(name string, content io.Reader) error { return createFile(root, name, content, true) })
+}
+
+// completeStaging adds what the archive cannot know, and makes the staged directory durable.
+func (r *Reader) completeStaging(staging string) (err error) {
+	var disowned []string
+	if r.CarryOver != nil {
+		disowned, err = r.CarryOver(staging)
+		if err != nil {
+			return err
+		}
 	}
-	// The archives of version 0.5 and earlier lack the mark.
-	if err := createFile(root, restoredMark, strings.NewReader(""), true); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := addToMark(filepath.Join(staging, restoredMark), disowned); err != nil {
 		return err
 	}
 	return filepath.WalkDir(staging, func(path string, d fs.DirEntry, err error) error {
@@ -136,6 +144,19 @@ func (r *Reader) unpack(staging string) error {
 		}
 		return err
 	})
+}
+
+// addToMark appends names to restoredMark. The archives of version 0.5 and earlier lack that file,
+// and the archive of a directory that was restored and never started already has names in it.
+func addToMark(path string, names []string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600) //nolint:gosec // it is in the operator's data directory
+	if err != nil {
+		return err
+	}
+	if len(names) > 0 {
+		_, err = f.WriteString(strings.Join(names, "\n") + "\n")
+	}
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 func createFile(root *os.Root, name string, content io.Reader, sync bool) error {
@@ -154,7 +175,7 @@ func createFile(root *os.Root, name string, content io.Reader, sync bool) error 
 }
 
 // install moves the old entries of dir aside, and the staged ones into their place.
-func install(dir string, old []string) (replaced string, err error) {
+func (r *Reader) install(dir string, old []string) (replaced string, err error) {
 	staging, mark := filepath.Join(dir, stagingDir), filepath.Join(dir, incompleteMark)
 	staged, err := listEntries(staging)
 	if err != nil {
@@ -167,7 +188,7 @@ func install(dir string, old []string) (replaced string, err error) {
 		replaced = filepath.Join(dir, replacedPrefix+time.Now().UTC().Format("20060102T150405.000Z"))
 		err = os.Mkdir(replaced, 0o700)
 		if err == nil {
-			err = errors.Join(inheritOwner(replaced), moveEntries(dir, replaced, old))
+			err = errors.Join(inheritOwner(replaced), moveEntries(dir, replaced, r.linkLists(dir, replaced, old, staged)))
 		}
 	}
 	if err == nil {
@@ -177,6 +198,16 @@ func install(dir string, old []string) (replaced string, err error) {
 		return "", fmt.Errorf("%w; the restore is incomplete, and the broker does not start until it has been repeated", err)
 	}
 	return replaced, errors.Join(os.Remove(mark), kv.SyncDir(vfs.Default, dir))
+}
+
+// linkLists keeps the old files of the lists as hard links in replaced, and returns the old entries
+// that still have to be moved. The staged files then replace them atomically, so a restore that is
+// repeated after a crash finds every revocation in dir.
+func (r *Reader) linkLists(dir, replaced string, old, staged []string) (rest []string) {
+	return slices.DeleteFunc(old, func(name string) bool {
+		return isInList(r.Lists, name) && slices.Contains(staged, name) &&
+			os.Link(filepath.Join(dir, name), filepath.Join(replaced, name)) == nil // not every file system has links
+	})
 }
 
 func moveEntries(from, to string, names []string) error {
@@ -207,6 +238,16 @@ func AfterRestore(dir string, apply func() error) error {
 		return err
 	}
 	return errors.Join(os.Remove(mark), kv.SyncDir(vfs.Default, dir))
+}
+
+// Disowned returns the result of Reader.CarryOver to the function that AfterRestore calls.
+func Disowned(dir string) ([]string, error) {
+	mark := filepath.Join(dir, restoredMark)
+	if info, err := os.Stat(mark); err != nil || info.Size() == 0 { // an operator's empty file need not be readable
+		return nil, err
+	}
+	names, err := os.ReadFile(mark) //nolint:gosec // it is in the operator's data directory
+	return strings.FieldsFunc(string(names), func(r rune) bool { return r == '\n' }), err
 }
 
 // CheckSpace returns an error if the file system of dir is known to have less than n bytes free.

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -93,17 +95,24 @@ func (s *Store) beginClock() error {
 	return s.view.flush()
 }
 
-// resumeClock restarts the clock at startup, given the time of the last record. A downtime that is
-// unknown, negative or implausibly long is not added, and counts as a jump of the system clock.
+// resumeClock restarts the clock at startup, given the time of the last record.
 func (s *Store) resumeClock(last int64) error {
-	c := &s.clock
-	if c.fixed != nil {
+	if s.clock.fixed != nil {
 		return nil
 	}
+	if err := s.clock.resume(s.view.db, last); err != nil {
+		return err
+	}
+	return s.checkClock()
+}
+
+// resume continues from the record in the view db. A downtime that is unknown, negative or
+// implausibly long is not added, and counts as a jump of the system clock.
+func (c *clock) resume(db pebble.Reader, last int64) error {
 	// A view that was rebuilt or salvaged may lack the record. An earlier step of the system clock
 	// would then look like a downtime, and expire sessions early.
 	known := false
-	err := s.view.load(keyClock, func(b []byte) error {
+	err := loadKey(db, keyClock, func(b []byte) error {
 		known = true
 		d := view.Decoder{B: b}
 		c.savedAhead = d.Int()
@@ -116,14 +125,29 @@ func (s *Store) resumeClock(last int64) error {
 		return fmt.Errorf("read the clock offset: %w", err)
 	}
 	c.set(c.savedAhead)
-	if downtime := s.now() - last; !known || downtime < 0 || downtime > maxDowntime.Milliseconds() {
+	if downtime := c.now().UnixMilli() - last; !known || downtime < 0 || downtime > maxDowntime.Milliseconds() {
 		c.set(c.savedAhead + downtime)
 	}
-	c.savedAt = s.now()
+	c.savedAt = c.now().UnixMilli()
 	if !known {
 		c.savedAt = 0 // makes a save due, or a crash would leave the next downtime unknown too
 	}
-	return s.checkClock()
+	return nil
+}
+
+// ClockOfStopped returns the clock with which the store in dir would start now. It changes nothing.
+// wall is the system clock.
+func ClockOfStopped(fsys vfs.FS, dir string, wall func() time.Time) (*store.Clock, error) {
+	snap, err := SnapshotOfStopped(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	c := new(clock)
+	c.init(&Options{Wall: wall})
+	if err := kv.Inspect(snap.s.opts.FS, snap.viewDir, func(db pebble.Reader) error { return c.resume(db, snap.tailTime) }); err != nil {
+		return nil, err
+	}
+	return c.Clock, nil
 }
 
 // checkClock durably saves the clock if the system clock has jumped, or if that is due.

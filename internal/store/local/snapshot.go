@@ -43,6 +43,7 @@ type Snapshot struct {
 
 	segs       segments
 	tailPos    int64 // where the records of the last segment end
+	tailTime   int64 // of the last record; only set for a stopped store
 	replayFrom int64 // the first offset that the view does not reflect
 	accepted   acceptedHoles
 
@@ -235,7 +236,7 @@ func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
 		return nil, err
 	}
 	snap.addSegments(list)
-	snap.tailPos = tail.pos
+	snap.tailPos, snap.tailTime = tail.pos, tail.time
 	return snap, snap.addView(func(v *sessionView) error { return checkLogEnd(v, last, tail) })
 }
 
