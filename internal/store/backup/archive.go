@@ -30,6 +30,9 @@ const (
 	// allows about 650,000 segments.
 	maxSumsBytes = 64 << 20
 	maxNameBytes = 1024
+	// maxGrowth is how far the data files may exceed Manifest.Bytes. The users and the operator's
+	// own files can grow while a backup is reading them.
+	maxGrowth = 256 << 20
 )
 
 // Manifest describes an archive.

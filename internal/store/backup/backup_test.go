@@ -6,9 +6,11 @@ import (
 	"compress/gzip"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -237,6 +239,44 @@ func TestInvalidArchivesChangeNothing(t *testing.T) {
 	}
 }
 
+// The archives end after the member's header, so each refusal precedes the content.
+func TestOversizedMembersAreRefusedEarly(t *testing.T) {
+	start := func(announced, size int64) *Reader {
+		var b bytes.Buffer
+		a := &writer{tar: tar.NewWriter(&b)}
+		testutil.Must(t, a.addBytes(manifestName, fmt.Appendf(nil, `{"format":1,"bytes":%d}`, announced)))
+		testutil.Must(t, a.tar.WriteHeader(&tar.Header{Name: "data/log/a", Size: size}))
+		r, err := NewReader(&b)
+		testutil.Must(t, err)
+		return r
+	}
+	for _, size := range []int64{maxGrowth + 101, math.MaxInt64} {
+		_, restored := start(100, size).Restore(t.TempDir(), false)
+		for _, err := range []error{restored, start(100, size).Verify(), start(100, size).Rehearse(t.TempDir())} {
+			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "announces only 100") {
+				t.Errorf("a member of %d bytes: %v", size, err)
+			}
+		}
+	}
+	if err := start(100, maxGrowth+100).Verify(); !errors.Is(err, ErrTruncated) {
+		t.Errorf("a file that has grown during the backup: %v", err)
+	}
+
+	root, err := os.OpenRoot(t.TempDir())
+	testutil.Must(t, err)
+	defer func() { _ = root.Close() }()
+	if err := createFile(root, "a", math.MaxInt64, iotest.ErrReader(io.ErrNoProgress), false); !errors.Is(err, errNoRoom) {
+		t.Errorf("a member that is larger than the disk: %v", err)
+	}
+}
+
+func TestBackupStaysWithinItsManifest(t *testing.T) {
+	a := &writer{tar: tar.NewWriter(io.Discard), announced: 100}
+	if err := a.addData("grown", maxGrowth+101, func(io.Writer) error { return nil }); err == nil {
+		t.Error("the writer accepts a file that readers refuse")
+	}
+}
+
 func FuzzReader(f *testing.F) {
 	small := craft(f, `{"format":1}`, tar.Header{Name: "data/log/a"}, tar.Header{Name: "data/ü"})
 	var zipped bytes.Buffer
@@ -251,7 +291,7 @@ func FuzzReader(f *testing.F) {
 		if err != nil {
 			return
 		}
-		err = r.each(func(name string, content io.Reader) error {
+		err = r.each(func(name string, _ int64, content io.Reader) error {
 			if !strings.HasPrefix(filepath.Join("/data", name), filepath.FromSlash("/data/")) {
 				t.Errorf("the name %q leaves the directory", name)
 			}

@@ -48,9 +48,9 @@ func (r *Reader) Rehearse(scratch string) error {
 
 	var failed error
 	unpacked := local.NewUnpacked(vfs.Default, dir)
-	err = r.each(func(name string, content io.Reader) error {
+	err = r.each(func(name string, size int64, content io.Reader) error {
 		if top, _, _ := strings.Cut(name, "/"); failed == nil && (local.Owns(top) || isInList(r.Lists, name)) {
-			failed = errors.Join(createFile(root, name, content, false), unpacked.DiscardBefore(name))
+			failed = errors.Join(createFile(root, name, size, content, false), unpacked.DiscardBefore(name))
 		}
 		_, err := io.Copy(io.Discard, content)
 		return err
@@ -58,7 +58,7 @@ func (r *Reader) Rehearse(scratch string) error {
 	if err == nil && failed == nil {
 		failed = r.checkUnpacked(unpacked, dir)
 	}
-	if err != nil || errno.IsNoSpace(failed) {
+	if err != nil || errno.IsNoSpace(failed) || errors.Is(failed, errNoRoom) {
 		return notRehearsed(err, failed)
 	}
 	return failed

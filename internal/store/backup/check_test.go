@@ -40,7 +40,7 @@ func withDamage(t *testing.T, archive []byte, suffix string) []byte {
 	var b bytes.Buffer
 	a := &writer{tar: tar.NewWriter(&b)}
 	testutil.Must(t, a.addBytes(manifestName, []byte(`{"format":1}`)))
-	testutil.Must(t, readerOf(t, archive).each(func(name string, r io.Reader) error {
+	testutil.Must(t, readerOf(t, archive).each(func(name string, _ int64, r io.Reader) error {
 		content, err := io.ReadAll(r)
 		if strings.HasSuffix(name, suffix) {
 			clear(content[len(content)/2:])

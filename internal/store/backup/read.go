@@ -117,7 +117,7 @@ func (r *Reader) classify(err error) error {
 
 // Verify reads the rest of the archive, and checks that it is complete and matches its checksums.
 func (r *Reader) Verify() error {
-	return r.each(func(_ string, content io.Reader) error {
+	return r.each(func(_ string, _ int64, content io.Reader) error {
 		_, err := io.Copy(io.Discard, content)
 		return err
 	})
@@ -125,7 +125,7 @@ func (r *Reader) Verify() error {
 
 // each passes every data file to visit, which must read all of it. The names are safe to use, but
 // the contents are verified only once each has returned nil.
-func (r *Reader) each(visit func(name string, content io.Reader) error) error {
+func (r *Reader) each(visit func(name string, size int64, content io.Reader) error) error {
 	seen := map[string]bool{}
 	for {
 		h, err := r.tar.Next()
@@ -141,12 +141,15 @@ func (r *Reader) each(visit func(name string, content io.Reader) error) error {
 			return fmt.Errorf("%w: the member name %.200q is not allowed", ErrDamaged, h.Name)
 		case h.Typeflag != tar.TypeReg || isSparse(h):
 			return fmt.Errorf("%w: %s is not a regular file", ErrDamaged, h.Name)
+		case h.Size-maxGrowth > r.Manifest.Bytes-r.done:
+			return fmt.Errorf("%w: %s has %d bytes, but %s announces only %d for all files",
+				ErrDamaged, h.Name, h.Size, manifestName, r.Manifest.Bytes)
 		case len(r.sums) > maxSumsBytes:
 			return fmt.Errorf("%w: it has too many members", ErrDamaged)
 		}
 		seen[name] = true
 		sum := sha256.New()
-		if err := visit(name, io.TeeReader(member{r}, sum)); err != nil {
+		if err := visit(name, h.Size, io.TeeReader(member{r}, sum)); err != nil {
 			return err
 		}
 		r.sums = appendSum(r.sums, sum.Sum(nil), h.Name)

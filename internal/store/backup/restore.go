@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,8 @@ var ErrInUse = local.ErrInUse
 
 // ErrNotEmpty means that Restore would replace existing files.
 var ErrNotEmpty = errors.New("is not empty")
+
+var errNoRoom = errors.New("not enough space")
 
 // Restore reads the rest of the archive into the data directory dir. If the archive is invalid, the
 // directory is left as it was. If replace is true, existing files are moved to a subdirectory,
@@ -120,7 +123,9 @@ func (r *Reader) unpack(staging string) error {
 		return err
 	}
 	defer root.Close() //nolint:errcheck // read-only
-	return r.each(func(name string, content io.Reader) error { return createFile(root, name, content, true) })
+	return r.each(func(name string, size int64, content io.Reader) error {
+		return createFile(root, name, size, content, true)
+	})
 }
 
 // completeStaging adds what the archive cannot know, and makes the staged directory durable.
@@ -159,7 +164,13 @@ func addToMark(path string, names []string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-func createFile(root *os.Root, name string, content io.Reader, sync bool) error {
+// createFile refuses a member before it fills the disk. The manifest cannot rule that out, because
+// it counts neither directories nor the unused parts of blocks.
+func createFile(root *os.Root, name string, size int64, content io.Reader, sync bool) error {
+	const spare = 1 << 20
+	if err := CheckSpace(root.Name(), min(size, math.MaxInt64-spare)+spare); err != nil {
+		return err
+	}
 	if err := root.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
 	}
@@ -253,7 +264,8 @@ func Disowned(dir string) ([]string, error) {
 // CheckSpace returns an error if the file system of dir is known to have less than n bytes free.
 func CheckSpace(dir string, n int64) error {
 	if usage, err := vfs.Default.GetDiskUsage(dir); err == nil && usage.TotalBytes > 0 && usage.AvailBytes < uint64(n) {
-		return fmt.Errorf("%s has %d bytes free, but %d are needed", dir, usage.AvailBytes, n)
+		return fmt.Errorf("%w: %s has %d bytes free, but %d are needed; free some, or choose another disk",
+			errNoRoom, dir, usage.AvailBytes, n)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manife
 		return err
 	}
 
-	a := &writer{tar: tar.NewWriter(w), time: m.Created}
+	a := &writer{tar: tar.NewWriter(w), time: m.Created, announced: m.Bytes}
 	if err := a.addBytes(manifestName, append(manifest, '\n')); err != nil {
 		return err
 	}
@@ -164,6 +164,8 @@ type writer struct {
 	tar  *tar.Writer
 	time time.Time
 	sums []byte
+
+	announced, written int64 // the bytes of the data files
 }
 
 func (a *writer) add(name string, size int64, content func(io.Writer) error) error {
@@ -179,6 +181,10 @@ func (a *writer) add(name string, size int64, content func(io.Writer) error) err
 }
 
 func (a *writer) addData(name string, size int64, content func(io.Writer) error) error {
+	a.written += size
+	if a.written-maxGrowth > a.announced { // no Reader would accept the archive
+		return fmt.Errorf("the data directory has grown by more than %d MB during the backup; try again", maxGrowth>>20)
+	}
 	return a.add(dataPrefix+name, size, content)
 }
 
