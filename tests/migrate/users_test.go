@@ -147,7 +147,8 @@ func TestRestoreKeepsDeletions(t *testing.T) {
 	// On a new machine, the operator follows the warning.
 	moved := newUserNode(t)
 	moved.expect(0, []string{"restore", full}, "revoked since then can connect again", "copy it into")
-	testutil.Must(t, os.WriteFile(filepath.Join(moved.options.Dir, "users.tsv"), readFile(t, filepath.Join(n.options.Dir, "users.tsv")), 0o600))
+	journal := filepath.Join(n.options.Dir, "users.tsv")
+	testutil.Must(t, os.WriteFile(filepath.Join(moved.options.Dir, "users.tsv"), readFile(t, journal), 0o600))
 	moved.expect(0, []string{"restore", "--force", full}, "0 added, 0 changed, 1 deleted", "(pump-1)", "to undo a mistaken deletion")
 	moved.start().expectLogin(false, "pump-1", "first")
 
@@ -160,7 +161,6 @@ func TestRestoreKeepsDeletions(t *testing.T) {
 	n.Stop()
 
 	// "Undo a mistaken deletion" in the manual removes the first line and that of the user.
-	journal := filepath.Join(n.options.Dir, "users.tsv")
 	lines := slices.Collect(strings.Lines(string(readFile(t, journal))))[1:]
 	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "pump-1\t") })
 	testutil.Must(t, os.WriteFile(journal, []byte(strings.Join(lines, "")), 0o600))
@@ -184,6 +184,7 @@ func TestRestoreOverDamagedLists(t *testing.T) {
 	testutil.Must(t, os.Remove(filepath.Join(n.options.Dir, "users.tsv")))
 	testutil.Must(t, os.Mkdir(filepath.Join(n.options.Dir, "users.tsv"), 0o700))
 	loseLastLine(t, filepath.Join(n.options.Dir, "bans.jsonl"))
-	n.expect(0, []string{"restore", "--force", archive}, "changes of the users since the backup may be lost", "bans.jsonl: the list is damaged")
+	n.expect(0, []string{"restore", "--force", archive},
+		"changes of the users since the backup may be lost", "bans.jsonl: the list is damaged")
 	n.start().expectLockouts()
 }

@@ -89,10 +89,11 @@ func (p *process) restoreArchive(force bool) {
 	w, oldDir, oldDisk := p.w, p.dataDir, p.disk
 	p.replaceDisk()
 	if force {
-		_, _ = vfs.Clone(oldDisk, vfs.Default, oldDir, p.dataDir) // a failing disk must not prevent the restore
+		// A failing disk must not prevent the restore. The lists, if any, are on the real disk.
+		_, _ = vfs.Clone(oldDisk, vfs.Default, oldDir, p.dataDir)
 		for _, l := range node.StoppedLists() {
 			for _, name := range l.Files {
-				_ = os.Rename(filepath.Join(oldDir, name), filepath.Join(p.dataDir, name)) // they are on the real disk, if anywhere
+				_ = os.Rename(filepath.Join(oldDir, name), filepath.Join(p.dataDir, name))
 			}
 		}
 	}

@@ -22,7 +22,7 @@ import (
 //	set-clock days=N|1970 [stopped]       put the system clock that far from the true time
 //	backup
 //	restore [older]                       restore a new or the previous backup on a new machine
-//	restore older force                   restore it over the directory, which keeps users and bans
+//	restore older force                   restore over the directory, keeping users and bans
 //	migrate                               export, import into an empty broker, add the consumers
 //	migrate running [for=SECONDS]         start the consumers first, and give them a MESSAGE
 //	migrate late                          publishers end their QoS 2 exchanges after the export

@@ -88,7 +88,7 @@ func TestInterruptedRestoreLeavesTheLists(t *testing.T) {
 	testutil.Must(t, s.Close())
 	r := readerOf(t, archive)
 	r.CarryOver = func(string) ([]string, error) {
-		// This entry appears too late to be moved away, and stops the restore before any list is installed.
+		// This entry is too late to be moved away, and stops the restore before the lists.
 		return nil, errors.Join(os.MkdirAll(filepath.Join(dir, "a", "x"), 0o700), os.Mkdir(filepath.Join(dir, stagingDir, "a"), 0o700))
 	}
 	if _, err := r.Restore(dir, true); err == nil || CheckComplete(dir) == nil {
