@@ -77,7 +77,8 @@ func (l storedList) carryOver(dir, staging string, moveTime func(storeTime, wall
 // downtime. An old password would then be valid again, or a ban would end early.
 func newTimeMover(dir, staging string, wall func() time.Time) func(storeTime, wall int64) int64 {
 	clocks := sync.OnceValues(func() (replaced, restored *store.Clock) {
-		replaced, _ = local.ClockOfStopped(vfs.Default, dir, wall) // the store may be damaged or missing
+		// The replaced store may be damaged or missing.
+		replaced, _ = local.ClockOfStopped(vfs.Default, dir, wall)
 		restored, _ = local.ClockOfStopped(vfs.Default, staging, wall)
 		return replaced, cmp.Or(restored, store.NewClock(wall, wall))
 	})
@@ -103,8 +104,7 @@ func (n *Node) finishRestore(ctx context.Context) error {
 			return err
 		}
 		if sessions+delayed > 0 {
-			n.log.Info("removed the sessions and delayed messages of users that were deleted after the backup",
-				"sessions", sessions, "delayed", delayed)
+			n.log.Info("removed the state of users that were deleted after the backup", "sessions", sessions, "delayed", delayed)
 		}
 
 		// The usual purge follows in a few seconds, and reports any failure. By then, the returning

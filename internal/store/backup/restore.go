@@ -213,11 +213,11 @@ func (r *Reader) install(dir string, old []string) (replaced string, err error) 
 
 // linkLists keeps the old files of the lists as hard links in replaced, and returns the old entries
 // that still have to be moved. The staged files then replace them atomically, so a restore that is
-// repeated after a crash finds every revocation in dir.
+// repeated after a crash finds every revocation in dir. Without links, they are moved too.
 func (r *Reader) linkLists(dir, replaced string, old, staged []string) (rest []string) {
 	return slices.DeleteFunc(old, func(name string) bool {
 		return isInList(r.Lists, name) && slices.Contains(staged, name) &&
-			os.Link(filepath.Join(dir, name), filepath.Join(replaced, name)) == nil // not every file system has links
+			os.Link(filepath.Join(dir, name), filepath.Join(replaced, name)) == nil
 	})
 }
 
@@ -254,7 +254,8 @@ func AfterRestore(dir string, apply func() error) error {
 // Disowned returns the result of Reader.CarryOver to the function that AfterRestore calls.
 func Disowned(dir string) ([]string, error) {
 	mark := filepath.Join(dir, restoredMark)
-	if info, err := os.Stat(mark); err != nil || info.Size() == 0 { // an operator's empty file need not be readable
+	// An empty file that an operator has created need not be readable.
+	if info, err := os.Stat(mark); err != nil || info.Size() == 0 {
 		return nil, err
 	}
 	names, err := os.ReadFile(mark) //nolint:gosec // it is in the operator's data directory
