@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/logerr"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -24,7 +25,8 @@ type Options struct {
 	// the broker uses a temporary directory and removes it at shutdown.
 	Dir string
 	// Set holds configuration keys as listed in docs/reference/configuration.md, such as
-	// {"mqttPort": "1883"}. Conf files and environment variables are not read.
+	// {"mqttPort": "1883"}. An empty value selects the default. Conf files and environment variables
+	// are not read.
 	Set map[string]string
 	// Log receives the broker's log. If it is nil, the log is discarded.
 	Log *slog.Logger
@@ -96,7 +98,9 @@ func (o *Options) defaults() (all []config.Setting) {
 func Start(ctx context.Context, o Options) (*Broker, error) {
 	var set []string
 	for key, value := range o.Set {
-		set = append(set, key+"="+value)
+		if strings.TrimSpace(value) != "" { // otherwise it would replace this package's default
+			set = append(set, key+"="+value)
+		}
 	}
 	cfg, report, err := node.LoadConfig(config.Options{
 		DataDir: o.Dir, Set: set, Base: o.defaults(),

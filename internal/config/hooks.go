@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -146,11 +147,13 @@ func (l *loader) checkHookEncryption() {
 	}
 }
 
-// rejectPlaintext rejects an address without TLS if one of the keys asks for TLS, unless a stronger
-// source has replaced the address.
+// rejectPlaintext rejects an address without TLS if one of the keys asks for TLS. A key is exempt if
+// it belongs to an address that a stronger source has replaced.
 func (l *loader) rejectPlaintext(address, remedy string, keys ...string) {
+	isReplaced := slices.ContainsFunc(l.overridden, func(s override) bool { return s.key.Name == address })
 	for _, key := range keys {
-		if l.layerOf(key) >= l.layerOf(address) && l.index[key].get(l.config) != "false" {
+		isExempt := isReplaced && l.layerOf(key) < l.layerOf(address)
+		if l.isSet(key) && l.index[key].get(l.config) != "false" && !isExempt {
 			l.fail("%s is not encrypted, although %s is set: %s, or remove that setting", l.withSource(address), l.withSource(key), remedy)
 			return
 		}

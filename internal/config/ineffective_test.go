@@ -25,6 +25,7 @@ func translated() []Setting {
 func TestHowSettingsWithoutEffectAreReported(t *testing.T) {
 	const refusal, warning, overridden = "refusal", "warning", "overridden"
 	file := func(text string) string { return confDir(t, ServiceConf, strings.ReplaceAll(text, " ", "\n")) }
+	const secureBridge = "bridge.b.topics=# bridge.b.caFile=/ca"
 	const certificates = "enableTlsServer=true needClientAuth=true sslCaCertFile=/ca " +
 		"listener.a.port=1 listener.a.certFile=/c listener.a.keyFile=/k"
 	for name, tt := range map[string]struct {
@@ -109,7 +110,10 @@ func TestHowSettingsWithoutEffectAreReported(t *testing.T) {
 			Options{ConfDir: file("bridge.b.address=a,ws://b:1 bridge.b.topics=# bridge.b.caFile=/ca")}, refusal, "write wss://b:1",
 		},
 		"a bridge that the command line redirects": {
-			Options{ConfDir: file("bridge.b.topics=# bridge.b.caFile=/ca"), Set: []string{"bridge.b.address=mqtt://a"}}, "", "",
+			Options{ConfDir: file(secureBridge + " bridge.b.address=b"), Set: []string{"bridge.b.address=mqtt://a"}}, overridden, "address",
+		},
+		"a bridge whose only address is on the command line": {
+			Options{ConfDir: file(secureBridge), Set: []string{"bridge.b.address=mqtt://a"}}, refusal, "write mqtts://a:1883",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

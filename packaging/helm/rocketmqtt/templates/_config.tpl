@@ -39,7 +39,7 @@ rocketmqtt.config interprets the values, and returns a JSON object:
     {{- $text = "off" }}
   {{- end }}
   {{- $secret := $known.secret | default "" }}
-  {{- if or (eq $secret "always") (and (eq $secret "query") (regexMatch "[?@]" $text)) }}
+  {{- if or (eq $secret "always") (and (eq $secret "query") (regexMatch "[?@]|://[^/]*/." $text)) }}
     {{- $_ := set $secrets $variable $text }}
   {{- else }}
     {{- $args = append $args (printf "--set=%s=%s" $key $text) }}
