@@ -14,7 +14,7 @@ const example = `
 # clients without a user name
 topic read $SYS/#
 topic public/+
-
+pattern read shared/#
 user roger
 topic foo/bar
 topic read logs/#
@@ -30,7 +30,7 @@ pattern read dev/%c/#
 pattern users/%u/+
 pattern deny dev/%c/secret
 pattern read p-%u/x
-pattern read shared/#
+
 pattern deny foo/bar
 `
 
@@ -41,6 +41,26 @@ func parse(t testing.TB, text string) *Rules {
 		t.Fatal(err)
 	}
 	return r
+}
+
+// parseEachLine builds the rules of the user u without the checks that compare a line with the
+// others, so that tests can combine any lines.
+func parseEachLine(t testing.TB, text string) *Rules {
+	t.Helper()
+	p := parser{rules: &Rules{users: map[string]*section{}}}
+	n := 0
+	for line := range strings.Lines(text) {
+		n++
+		p.user = "u"
+		if strings.HasPrefix(line, "pattern") {
+			p.user = ""
+		}
+		if err := p.line(line, fmt.Sprint("acl.conf:", n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.finish()
+	return p.rules
 }
 
 func TestDecisions(t *testing.T) {
@@ -86,7 +106,7 @@ func TestDecisions(t *testing.T) {
 		{"a/b", "ann", "dev/a/b/x", "no", "no"},
 		{"a/secret", "ann", "dev/a/secret", "no", "no"},
 		{"a/b", "ann", "dev/a/b/secret", "no 19", "no 19"},
-		{"a/b", "ann", "shared/x", "no", "21"},
+		{"a/b", "ann", "shared/x", "no", "5"},
 		{"%c", "%u", "users/%u/1", "18", "18"},
 		{"%u", "ann", "dev/ann/1", "no", "no"},
 		{".*", "ann", "dev/x/1", "no", "no"},
@@ -175,7 +195,7 @@ func TestEntries(t *testing.T) {
 }
 
 func TestSubscribe(t *testing.T) {
-	rules := parse(t, `user u
+	rules := parseEachLine(t, `user u
 topic read a/#
 topic read b/+
 topic deny a/secret/+
@@ -270,7 +290,7 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 				fmt.Fprintf(&text, "topic %s %s\n", word("read", "readwrite", "deny"), filter())
 			}
 		}
-		p := parse(t, text.String()).For(word("a", "c", "a/b", "+"), "u", nil)
+		p := parseEachLine(t, text.String()).For(word("a", "c", "a/b", "+"), "u", nil)
 		f := filter("c", "u")
 		d, only := p.MaySubscribe(f)
 		if d.Allowed && only == nil {

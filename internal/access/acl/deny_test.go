@@ -7,7 +7,7 @@ import (
 
 // withAndWithoutIndex returns the permissions of the anonymous client c from two equivalent files.
 func withAndWithoutIndex(t *testing.T, file string) []*Permissions {
-	padded := file + strings.Repeat("; topic write other", indexAbove+1)
+	padded := file + strings.Repeat("; topic other", indexAbove+1)
 	return []*Permissions{parseLines(t, file).For("c", "", nil), parseLines(t, padded).For("c", "", nil)}
 }
 
@@ -40,10 +40,9 @@ func TestDenyfilter(t *testing.T) {
 		{"topic #; topic denyfilter a/c", "a/c", "# a/+"},
 		{"pattern a/#; pattern denyfilter +/%c", "+/c", "# +/c/# a/c"},
 		{"pattern #; pattern denyfilter a%u/#", "", "a/#"},
-		{"topic #; topic denyfilter a/%c", "a/%c", "a/c"},
 		{"topic #; topic denyfilter $share/g/#", "$share/g/#", "# $share/h/# $share/g/a/#"},
 		{"pattern #; pattern denyfilter #; topic read #", "", "#"},
-		{"pattern #; pattern denyfilter #; topic read b", "#", "+/#"},
+		{"pattern #; pattern denyfilter #; topic b", "#", "+/#"},
 	} {
 		for _, p := range withAndWithoutIndex(t, tt.file) {
 			for filter := range strings.FieldsSeq(tt.refused) {

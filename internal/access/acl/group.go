@@ -9,11 +9,41 @@ import (
 
 // A member of a shared subscription group takes messages away from the other members, so joining is
 // a permission of its own. The rules whose filters begin with $share/ decide it. If none applies,
-// joining is allowed, as in mosquitto.
+// joining is allowed as in mosquitto, but only while no rule grants any group: whoever admits one
+// user to a group does not mean to admit all others.
 
 func (e *Entry) isAboutGroups() bool { return strings.HasPrefix(e.Filter, "$share/") }
 
-func (e *Entry) deniesJoining() bool { return !e.Allow && e.Actions&Read != 0 && e.isAboutGroups() }
+func (e *Entry) grantsGroups() bool { return e.Allow && e.isAboutGroups() }
+
+// MayJoin decides whether the client may be a member of the group $share/GROUP/FILTER, regardless
+// of the topics that it may read.
+func (p *Permissions) MayJoin(name string) Decision {
+	if p == nil || p.unrestricted {
+		return Decision{Allowed: true}
+	}
+	switch r := p.findRuleForPrefix(name, (*Entry).isAboutGroups); {
+	case r != nil && !r.Allow:
+		return Decision{Source: r.Source, ByFilter: true}
+	case r == nil && p.needsGrantToJoin():
+		return Decision{ByFilter: true}
+	}
+	return Decision{Allowed: true}
+}
+
+func (p *Permissions) needsGrantToJoin() bool {
+	return (p.rules != nil && p.rules.grantsGroups) || slices.ContainsFunc(p.entries, func(e Entry) bool { return e.grantsGroups() })
+}
+
+// RemedyForGroup says how to admit a client that MayJoin has refused.
+func (p *Permissions) RemedyForGroup(name string) string {
+	grant := Entry{Allow: true, Actions: Read, Filter: name}
+	_, filter, _, _ := topic.ParseShare(name)
+	if d, _ := p.coverage(filter); !d.Allowed {
+		grant.Actions = Consume
+	}
+	return p.remedy(p.findRuleForPrefix(name, (*Entry).isAboutGroups), grant)
+}
 
 // shareLevels is the number of levels in $share/GROUP, which precede a group's filter.
 const shareLevels = 2
@@ -21,11 +51,11 @@ const shareLevels = 2
 // maySubscribeShared is MaySubscribe for $share/group/filter.
 func (p *Permissions) maySubscribeShared(group, filter string) (d Decision, only func(name string) bool) {
 	name := topic.JoinShare(group, filter)
-	levels := slices.Collect(topic.Levels(name))
-	if deny := p.findJoinDenial(name, levels); deny != nil {
-		return Decision{Source: deny.Source, ByFilter: true}, nil
+	if d := p.MayJoin(name); !d.Allowed {
+		return d, nil
 	}
 
+	levels := slices.Collect(topic.Levels(name))
 	member := *p
 	for r := range p.all() {
 		if r.Actions&Consume == 0 {
@@ -44,41 +74,4 @@ func (p *Permissions) maySubscribeShared(group, filter string) (d Decision, only
 		member.consumable = slices.Concat(p.skippedDenies(), member.consumable)
 	}
 	return member.mayReadFilter(filter)
-}
-
-// findJoinDenial returns the rule that keeps the client out of a group, or nil. A grant applies if
-// it covers the group's whole filter, and a deny if it matches any part of it.
-func (p *Permissions) findJoinDenial(name string, levels []string) *rule {
-	denies := func(r *rule) bool { return r.deniesJoining() && overlap(p.expand(r, name, levels), levels) }
-	for r := range p.all() {
-		if denies(r) {
-			return r
-		}
-		grantsJoining := r.Allow && r.Actions&(Read|Consume) != 0
-		if grantsJoining && topic.Covers(p.expand(r, name, levels), levels) {
-			return nil
-		}
-	}
-
-	skipped := p.skippedDenies()
-	for i := range skipped {
-		if denies(&skipped[i]) {
-			return &skipped[i]
-		}
-	}
-	return nil
-}
-
-// skippedDenies returns the deny patterns of the ACL file if the client gets no patterns, because
-// its ID or user name contains a wildcard. Such a name must not be a way around a deny. That
-// matters only for groups, since nothing else is allowed after the patterns have been checked.
-func (p *Permissions) skippedDenies() []rule {
-	if p.rules == nil || !p.hasWildcardName() {
-		return nil
-	}
-	patterns := p.rules.patterns
-	if firstGrant := slices.IndexFunc(patterns, func(r rule) bool { return r.Allow }); firstGrant >= 0 {
-		return patterns[:firstGrant]
-	}
-	return patterns
 }

@@ -15,43 +15,51 @@ import (
 const maxErrors = 10
 
 // Parse parses a file in the format of mosquitto's acl_file. name identifies the file in messages.
-// The error lists the invalid lines, one per line.
+// The error lists the lines that are invalid or would allow more than they seem to, one per line.
 func Parse(name string, text []byte) (*Rules, error) {
-	p := parser{rules: &Rules{users: map[string]*section{}}}
-	var errs []error
-	n := 0
+	p := parser{rules: &Rules{users: map[string]*section{}}, grantedPrefixes: map[string]bool{}}
+	n, unread := 0, len(text)
 	for line := range strings.Lines(string(text)) {
-		n++
+		n, unread = n+1, unread-len(line)
 		where := fmt.Sprintf("%s:%d", name, n)
 		misread := textfile.CheckLine([]byte(line))
-		if misread != nil {
+		if err := cmp.Or(p.checkHiddenLines(line, unread == 0), p.line(line, where)); err != nil {
+			p.fail(where, cmp.Or(misread, err))
+		} else if misread != nil {
 			p.warn(where, line, misread.Error())
 		}
-		if err := p.line(line, where); err != nil {
-			if len(errs) == maxErrors {
-				break
-			}
-			errs = append(errs, fmt.Errorf("%s: %w", where, cmp.Or(misread, err)))
+		if len(p.errs) == maxErrors {
+			break
 		}
 	}
-	if len(errs) > 0 {
-		return nil, errors.Join(errs...)
+	if len(p.errs) == 0 { // a missing line would make the comparisons wrong
+		p.checkOverlaps()
 	}
-	p.warnOfOverlaps()
+	if len(p.errs) > 0 {
+		return nil, errors.Join(p.errs...)
+	}
 	p.finish()
 	return p.rules, nil
 }
 
 type parser struct {
-	rules *Rules
-	user  string // from the most recent "user" line
-	// an earlier line denies joining groups, so grants for $share/ are probably deliberate
-	closesGroups bool
+	rules    *Rules
+	errs     []error
+	user     string // from the most recent "user" line
+	userFlaw string // why that line probably matches nobody, or empty
 
-	// for warnOfOverlaps
-	sections      []string // the keys of rules.users, in the order of the file
-	denyPatterns  []denyPattern
-	grantsConsume bool
+	// for checkOverlaps
+	sections        []string // the keys of rules.users, in the order of the file
+	denyPatterns    []denyLine
+	prefixDenies    []denyLine      // for $queue/ and $delayed/
+	grantedPrefixes map[string]bool // those of the two that a grant names
+	grantsConsume   bool
+}
+
+func (p *parser) fail(where string, err error) {
+	if len(p.errs) < maxErrors {
+		p.errs = append(p.errs, fmt.Errorf("%s: %w", where, err))
+	}
 }
 
 // finish sorts deny rules first and builds the indexes. Within a user's section and within the
@@ -89,7 +97,7 @@ func (p *parser) line(line, where string) error {
 			return errors.New("missing user name: want user NAME")
 		}
 		p.user = rest
-		p.warn(where, rest, suspectUser(rest))
+		p.checkUser(where)
 		return nil
 	case "topic", "pattern":
 		return p.rule(word, rest, where)
@@ -117,24 +125,18 @@ func (p *parser) rule(kind, rest, where string) error {
 			"(required if the filter contains spaces)", access)
 	case two:
 		e.Filter = strings.TrimLeft(filter, " ")
-	case access == "consume", access == "denywrite", access == "denyfilter":
-		e = plain // mosquitto lacks these words, so this line names a topic
+	case access == "consume":
+		e = plain // mosquitto lacks this word, so this line names a topic
 	case known:
 		return fmt.Errorf("missing topic filter after %s; if that is the topic name, write %s readwrite %s", access, kind, access)
 	}
-	if !topic.ValidFilter(e.Filter) {
-		if why := suspectText(e.Filter, "topic filter"); why != "" {
-			return fmt.Errorf("%.80q: %w: %s", e.Filter, errInvalidFilter, why)
-		}
-		return fmt.Errorf("%.80q: %w", e.Filter, errInvalidFilter)
+	if err := p.checkRule(kind, e); err != nil {
+		return err
 	}
 	if e.Actions == Consume && !e.isAboutGroups() {
 		return fmt.Errorf("%.80q: consume applies to shared subscriptions: want $share/GROUP/FILTER", e.Filter)
 	}
-	p.rules.count++
-	p.closesGroups = p.closesGroups || e.deniesJoining()
-	p.grantsConsume = p.grantsConsume || e.Actions == Consume
-	p.warn(where, e.Filter, p.suspectRule(kind, e))
+	p.note(kind, e)
 	if kind == "topic" {
 		s := p.rules.users[p.user]
 		if s == nil {
@@ -151,9 +153,27 @@ func (p *parser) rule(kind, rest, where string) error {
 	r := rule{e, levels}
 	p.rules.patterns = append(p.rules.patterns, r)
 	if !e.Allow {
-		p.denyPatterns = append(p.denyPatterns, denyPattern{r, p.user})
+		p.denyPatterns = append(p.denyPatterns, denyLine{r, "pattern", p.user})
 	}
 	return nil
+}
+
+// note records what a valid line means for the file as a whole.
+func (p *parser) note(kind string, e Entry) {
+	p.rules.count++
+	p.rules.grantsGroups = p.rules.grantsGroups || e.grantsGroups()
+	p.grantsConsume = p.grantsConsume || e.Actions == Consume
+	if kind == "topic" && p.user != "" && !e.Allow {
+		p.rules.userDeny = cmp.Or(p.rules.userDeny, e.Source)
+	}
+
+	switch first := topic.First(e.Filter); {
+	case first != "$queue" && first != "$delayed":
+	case e.Allow:
+		p.grantedPrefixes[first] = true
+	default:
+		p.prefixDenies = append(p.prefixDenies, denyLine{rule{Entry: e}, kind, p.user})
+	}
 }
 
 // setAccess applies the access keyword that may precede a filter. It reports whether word is such a

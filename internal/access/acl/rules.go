@@ -8,11 +8,19 @@ type Rules struct {
 	patterns []rule              // apply to all clients; denies come first
 	count    int
 	warnings []string
+	// a line grants a group, so joining any group needs a grant
+	grantsGroups bool
+	// the first deny line in the section of a user, or empty
+	userDeny string
 }
 
 // Warnings describes the first few lines that are valid but probably do not do what their author
-// meant.
+// meant. None of them gives a client more access than was meant.
 func (r *Rules) Warnings() []string { return r.warnings }
+
+// FirstUserDeny returns the file and line of the first deny line that applies only to an
+// authenticated user, or "" if there is none.
+func (r *Rules) FirstUserDeny() string { return r.userDeny }
 
 // Len returns the number of rules.
 func (r *Rules) Len() int { return r.count }

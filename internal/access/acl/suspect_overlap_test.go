@@ -14,7 +14,15 @@ func parseLines(t *testing.T, text string) *Rules {
 	return r
 }
 
-func TestNarrowerLineWithoutEffect(t *testing.T) {
+// errorOf returns the error for a file whose lines are separated by "; ", or "".
+func errorOf(text string) string {
+	if _, err := Parse("acl", []byte(strings.ReplaceAll(text, "; ", "\n"))); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func TestExceptionWithoutEffectIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"topic readwrite #; topic read locks/#":                `acl:2: "locks/#": read has no effect, because acl:1 still allows writing`,
 		"topic write a/b; topic a/+":                           `acl:1: "a/b": write has no effect, because acl:2 still allows reading`,
@@ -22,20 +30,22 @@ func TestNarrowerLineWithoutEffect(t *testing.T) {
 		"topic read #; topic write a/#; topic read a/b":        `acl:3: "a/b": read has no effect, because acl:2 `,
 		"pattern %u/#; pattern write %u/config":                "replace that line with patterns",
 		"pattern d/%u/#; user pump; topic write d/pump/#":      `add "pattern deny d/pump/#"`,
-		"pattern d/%c/#; user pump; topic write d/pump/#":      `add "pattern deny d/pump/#"`,
 		"pattern #; pattern deny x; topic write locks/#":       `add "pattern deny locks/#"`,
-		"pattern %u/#; pattern read %u/config":                 "replace read with denywrite",
-		"pattern d/%u/#; user pump; topic read d/pump/#":       "replace read with denywrite",
-		"pattern #; pattern denyfilter #; topic read a":        "replace read with denywrite",
-		"topic #; pattern denywrite locks/#":                   "use topic denywrite",
-		"topic #; pattern denyfilter #":                        "use topic denyfilter",
-		"topic readwrite #; pattern deny locks/#":              "use topic deny",
-		"topic #; pattern deny locks/#; user u; topic a":       "use topic deny",
-		"pattern a; topic #; pattern deny locks/#":             "use topic deny",
-		"topic #; topic deny a/#; topic read a/b":              `acl:3: "a/b": read has no effect`,
+		"pattern %u/#; pattern read %u/config":                 `write "pattern denywrite %u/config"`,
+		"pattern d/%u/#; user pump; topic read d/pump/#":       `write "topic denywrite `,
+		"pattern #; pattern denyfilter #; topic read a":        `write "topic denywrite `,
+		"topic #; pattern denywrite locks/#":                   `write "topic denywrite locks/#"`,
+		"topic #; pattern denyfilter #":                        `write "topic denyfilter #"`,
+		"topic readwrite #; pattern deny locks/#":              `write "topic deny locks/#"`,
+		"topic #; pattern deny locks/#; user u; topic a":       `write "topic deny locks/#"`,
+		"pattern a; topic #; pattern deny locks/#":             `write "topic deny locks/#"`,
+		"user u; topic #; pattern deny d/%u/%c":                `write "topic deny d/u/+"`,
+		"topic #; topic deny $queue/#":                         `write "topic deny $share/$queue/#"`,
+		"topic #; topic denywrite $delayed/+/a/#":              `write "topic denywrite a/#"`,
+		"pattern #; pattern deny $delayed/#":                   "set delayedPublish=false",
 		"user u; topic #; topic read a; pattern deny $share/#": "acl:3: ",
 	} {
-		if got := parseLines(t, text).Warnings(); len(got) != 1 || !strings.Contains(got[0], want) {
+		if got := errorOf(text); strings.Contains(got, "\n") || !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
@@ -55,6 +65,7 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 		"topic read locks/#; pattern deny locks/#; pattern readwrite #",
 		"topic read d/pump/#; pattern deny d/%c/#; pattern readwrite #",
 		"topic read a; user admin; topic #",
+		"pattern #; pattern denyfilter #; user archiver; topic read #",
 		"pattern read #; user admin; topic #",
 		"pattern d/%u/#; pattern read d/%c/x; pattern read d/all; user operator; topic read d/#; topic write d/pump/cmd",
 		"pattern deny secret/#; user admin; topic #",
@@ -65,7 +76,10 @@ func TestCommonFilesHaveNoWarning(t *testing.T) {
 		"topic read #; pattern denywrite locks/#",
 		"topic denywrite #; pattern deny locks/#",
 		"user w; topic consume $share/g/#; user admin; topic #; pattern deny secret/#",
-		"pattern deny $share/#; user w; topic $share/g/#; topic read $share/g/a",
+		"pattern deny $share/#; user w; topic read a; topic $share/g/#; topic read $share/g/a",
+		"user app; topic #; topic read $share/#; topic read $replay/#",
+		"pattern deny $replay/#; user app; topic #; topic read $replay/#",
+		"topic $queue/#; topic deny $queue/secret",
 	} {
 		if got := parseLines(t, text).Warnings(); got != nil {
 			t.Errorf("%q: %q", text, got)
@@ -103,7 +117,7 @@ func TestReadOnlyExceptions(t *testing.T) {
 
 func TestSearchForOverlapsIsBounded(t *testing.T) {
 	lines := strings.Repeat("topic read a\n", 3000)
-	if got := parseLines(t, "topic b/#; topic read b/early\n"+lines+"topic read b/late").Warnings(); len(got) != 1 {
+	if got := errorOf("topic b/#; topic read b/early\n" + lines + "topic read b/late"); !strings.Contains(got, "early") || strings.Contains(got, "late") {
 		t.Errorf("got %q, want only the early line", got)
 	}
 }

@@ -31,7 +31,8 @@ func SuperuserRules(where string) []acl.Entry {
 //	{"pub": ["t/${username}"], "sub": ["eq t/#"], "all": []}
 //
 // The result is nil if fields contains no permissions. Any unsupported feature is an error, because
-// skipping a condition or a deny rule would grant more access than intended.
+// skipping a condition or a deny rule would grant more access than intended. So is a deny rule
+// that cannot apply.
 func ParseRules(fields map[string]any, client *Request, where string) ([]acl.Entry, error) {
 	if isTrue(fields["is_superuser"]) {
 		return SuperuserRules(where), nil
@@ -68,7 +69,7 @@ func (p *ruleParser) parse(value any) error {
 				return err
 			}
 		}
-		return nil
+		return acl.CheckEntries(p.entries)
 	case map[string]any:
 		return p.parseGrants(value)
 	}
@@ -169,6 +170,9 @@ func (p *ruleParser) parseGrants(grants map[string]any) error {
 		if err := p.add(true, action, filters); err != nil {
 			return err
 		}
+	}
+	if err := acl.CheckEntries(p.entries); err != nil {
+		return err
 	}
 	p.entries = append(p.entries, acl.Entry{Actions: acl.Publish | acl.Read, All: true, Source: p.where})
 	return nil

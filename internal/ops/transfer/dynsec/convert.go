@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
@@ -41,8 +42,7 @@ func Convert(text []byte) (*Result, error) {
 	const banner = "# Converted from dynamic-security.json by rocketmqtt import.\n"
 	c.passwords.WriteString(banner)
 	c.acl.WriteString(banner + "\n# Only the lines below let a client join a shared subscription.\npattern deny $share/#\n")
-	c.acl.WriteString("\n# Anonymous clients, if they may connect.\n")
-	c.writeRules("(anonymous)", c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
+	c.writeSection("(anonymous)", "\n# Anonymous clients, if they may connect.\n", c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
 	seen := map[string]bool{}
 	for i := range c.Clients {
 		if u := &c.Clients[i]; !seen[u.Username] {
@@ -101,8 +101,20 @@ func (c *converter) writeUser(u *user) {
 		c.passwords.WriteString(u.Username + ":" + hash + "\n")
 		c.result.Users++
 	}
-	fmt.Fprintf(&c.acl, "\nuser %s\n", u.Username)
-	c.writeRules(u.Username, c.rolesOf(u.Roles, c.member[u.Username]))
+	c.writeSection(u.Username, "\nuser "+u.Username+"\n", c.rolesOf(u.Roles, c.member[u.Username]))
+}
+
+// writeSection writes the rules of a user after a heading. If the broker would reject them, for
+// example because a denial has * for a wildcard, the user gets no access at all.
+func (c *converter) writeSection(name, heading string, roles []*role) {
+	start := c.acl.Len()
+	c.acl.WriteString(heading)
+	c.writeRules(name, roles)
+	if _, err := acl.Parse("rules", c.acl.Bytes()[start:]); err != nil {
+		c.acl.Truncate(start)
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		c.leaveOut("rule set", name, "all access was removed; correct the role and import again: "+first)
+	}
 }
 
 func (c *converter) writeRules(name string, roles []*role) {
@@ -144,7 +156,7 @@ func (c *converter) writeRules(name string, roles []*role) {
 }
 
 // widest drops the filters that another one covers. The broker could take them for attempts to make
-// topics read-only, and would warn about them.
+// topics read-only, and would reject the file.
 func widest(filters []string) (kept []string) {
 	for _, filter := range filters {
 		if !coveredBy(kept, filter) {

@@ -50,6 +50,19 @@ func TestUndefinedRoleIsReported(t *testing.T) {
 	}
 }
 
+func TestFailedDenialRemovesAccess(t *testing.T) {
+	r, err := Convert([]byte(`{"clients":[{"username":"ann","roles":[{"rolename":"r"}]}],"roles":[{"rolename":"r","acls":[` +
+		`{"acltype":"publishClientSend","topic":"vault/*","allow":false,"priority":1},` +
+		`{"acltype":"publishClientSend","topic":"#","allow":true}]}]}`))
+	testutil.Must(t, err)
+	rules, err := acl.Parse("acl", r.ACL)
+	testutil.Must(t, err)
+	isReported := slices.ContainsFunc(r.LeftOut, func(l LeftOut) bool { return l.Name == "ann" && strings.Contains(l.Reason, "vault/#") })
+	if !isReported || rules.For("c", "ann", nil).MayPublish("vault/key").Allowed {
+		t.Errorf("left out %v, and wrote:\n%s", r.LeftOut, r.ACL)
+	}
+}
+
 // firstMatch is how the plugin decides (plugins/dynamic-security/acl.c).
 func firstMatch(roles []role, fallback bool, matches func(e entry) bool, types ...string) bool {
 	for _, r := range roles {

@@ -103,6 +103,9 @@ func subscribeRules(roles []*role, dollar []string) (rules []entry) {
 // underEach returns a copy of e for each of the given first-level topics, followed by rest.
 func underEach(e entry, firsts []string, rest string) (all []entry) {
 	for _, first := range firsts {
+		if first == "$share" && strings.Count(rest, "/") < 2 && rest != "/#" {
+			continue // too short to match a shared subscription
+		}
 		e.Topic = first + rest
 		all = append(all, e)
 	}
