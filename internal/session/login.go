@@ -5,7 +5,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -60,10 +59,8 @@ func (li *login) authenticate(p *mqtt.Connect) *mqtt.Error {
 // identified applies the result of authentication: it sets the client's identity and builds its
 // permissions. A non-nil result refuses the CONNECT.
 func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Connect) *mqtt.Error {
-	// A login function or a server may accept any name, but these two own the sessions of an
-	// import.
-	isReserved := who.Principal == store.AnyUser || who.Principal == store.Importing
-	if isReserved && result == auth.Allowed {
+	// Every method ends here, and a login function or a server may accept any name.
+	if result == auth.Allowed && auth.IsReserved(who.Principal) {
 		who, result = auth.Identity{Err: errors.New("the user name is reserved")}, auth.BadCredentials
 	}
 

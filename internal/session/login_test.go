@@ -101,10 +101,14 @@ func TestReservedPrincipalsAreRefused(t *testing.T) {
 		b.m.opts.Auth = auth.LoginBy(func(context.Context, *auth.Request) error { return nil })
 		for user, want := range map[string]mqtt.ReasonCode{
 			"ann": mqtt.Success, store.Importing: mqtt.BadUserNameOrPassword, store.AnyUser: mqtt.BadUserNameOrPassword,
+			store.ConsumerPrincipal: mqtt.BadUserNameOrPassword,
 		} {
 			_, ack := b.tryConnect(mqtt.V5, "", func(p *mqtt.Connect) { p.Username, p.HasUsername = []byte(user), true })
 			if ack.Code != want {
 				t.Errorf("%q got %v, want %v", user, ack.Code, want)
+			}
+			if err := auth.CheckUserName(user); (err == nil) != (want == mqtt.Success) {
+				t.Errorf("adding %q to a password file: %v", user, err)
 			}
 		}
 	})

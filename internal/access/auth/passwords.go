@@ -177,9 +177,15 @@ func CheckPrincipal(name string) error {
 		return errors.New("the user name is not valid UTF-8")
 	case strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("the user name contains control characters")
+	case IsReserved(name):
+		return fmt.Errorf("the user name %s is reserved", name)
 	}
 	return nil
 }
+
+// IsReserved reports whether a name is one of the principals of package store. Their sessions are
+// trusted and count against no user's share, so no client may authenticate as one of them.
+func IsReserved(name string) bool { return name == "$bridge" || strings.HasPrefix(name, "\x7f(") }
 
 // SetPassword returns a copy of the password file b, with the user's hash set to the given one. It
 // replaces the user's line or appends a new one, and leaves all other lines unchanged. An empty
