@@ -30,7 +30,8 @@ const (
 	// ActionPublish comes with the topic of a message or a will.
 	ActionPublish Action = "publish"
 	// ActionSubscribe comes with a topic filter, including any $share/GROUP/ prefix. Allowing it
-	// allows every message that matches the filter.
+	// allows every message that matches the filter. A client that asks for past messages also needs
+	// the filter # or, failing that, its own filter with the prefix $replay/.
 	ActionSubscribe Action = "subscribe"
 )
 

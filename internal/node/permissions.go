@@ -147,10 +147,26 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 		}
 		return fmt.Sprintf("%-10s%s, because no rule matches", what, yes)
 	}
-	d, only := permissions.MaySubscribe(topic.JoinShare(group, filter))
+	request := &auth.Request{ClientID: client, HasUsername: user != "", Username: user, Listener: l.Name}
+	if replayed, isReplay := strings.CutPrefix(name, acl.ReplayPrefix); isReplay && topic.ValidFilter(replayed) {
+		d, byRule := permissions.MayReplay(replayed)
+		lines := []string{answer("replay", d)}
+		if !d.Allowed {
+			lines[0] += "; " + permissions.RemedyForReplay(replayed)
+		}
+		if !d.Allowed || byRule || cfg.HTTP.ACL.URL == "" {
+			return lines, nil
+		}
+		return appendServerReplay(cfg, request, name, lines)
+	}
+
+	subscription := topic.JoinShare(group, filter)
+	d, only := permissions.MaySubscribe(subscription)
 	lines := []string{answer("subscribe", d)}
 	if only != nil {
 		lines[0] += "; it receives only the topics that it may read"
+	} else if group != "" && !permissions.MayJoin(subscription).Allowed {
+		lines[0] += "; " + permissions.RemedyForGroup(subscription)
 	}
 	filterOnly := filter != name || topic.HasWildcard(name)
 	switch {
@@ -163,8 +179,19 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 	if !filterOnly {
 		lines = append(lines, answer("receive", permissions.MayRead(name)))
 	}
-	request := &auth.Request{ClientID: client, HasUsername: user != "", Username: user, Listener: l.Name}
 	return appendServerDecisions(cfg, request, group, filter, filterOnly, lines)
+}
+
+// appendServerReplay appends the decisions of httpAclUrl about the two filters of which a replay
+// needs one. name begins with $replay/.
+func appendServerReplay(cfg *config.Config, client *auth.Request, name string, lines []string) (_ []string, err error) {
+	for _, filter := range []string{"#", name} {
+		lines, err = appendServerDecisions(cfg, client, "", filter, true, append(lines, "httpAclUrl must allow this filter or the other: "+filter))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return lines, nil
 }
 
 // appendServerDecisions asks the server at httpAclUrl, if one is configured, and appends its

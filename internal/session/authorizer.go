@@ -7,6 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // A client's permissions are built when it authenticates. Every PUBLISH is checked against them,
@@ -93,7 +94,12 @@ func (az *authorizer) setPermissionsLocked(next *acl.Permissions) {
 
 // limitToReadableLocked restricts s to the topics that the client may read.
 func (az *authorizer) limitToReadableLocked(s *subscription) {
-	s.Only = s.readableBy(az.id, az.perms.Load())
+	may := az.perms.Load()
+	s.Only = s.readableBy(az.id, may)
+	// Only a persistent member is suspended. Any other stays in its group, and declines everything.
+	if az.expiry == 0 && s.share != "" && !may.MayJoin(s.share).Allowed {
+		s.Only = func(string) bool { return false }
+	}
 }
 
 // p2pFilters returns the filters that match the topics addressed to the client. See
@@ -105,9 +111,13 @@ func p2pFilters(client string) []string {
 // maySubscribe reports whether the rules let the client read at least one topic that matches
 // filter, and join the group if filter has a $share prefix. It logs a denial.
 func (az *authorizer) maySubscribe(filter string) bool {
-	d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter)
+	may := az.perms.Load().WithDeniedFilters(nil, "")
+	d, _ := may.MaySubscribe(filter)
 	if !d.Allowed {
 		about := []any{"filter", filter, "rule", ruleSource(d)}
+		if _, _, shared, _ := topic.ParseShare(filter); shared && !may.MayJoin(filter).Allowed {
+			about = append(about, "hint", may.RemedyForGroup(filter))
+		}
 		fault := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: about}
 		if d.ByFilter {
 			fault = &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the client may not use this filter or group", LogFields: about}

@@ -81,6 +81,7 @@ func (m *Manager) SetRules(rules *acl.Rules, listeners ...string) {
 		m.policies[name].rules.Store(rules)
 	}
 	for _, c := range m.allClients() {
-		c.authz.applyRules()
+		c.applyRulesToGroups()
 	}
+	m.wakeSuspensionSearch()
 }

@@ -142,7 +142,10 @@ func (az *authorizer) requestFor(s *subscription) auth.AuthzRequest {
 	if s.p2p() {
 		filter = p2pFilters(az.id)[0]
 	}
-	if d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter); d.FromAuth || !d.Allowed {
+	// The answer for a suspended member is needed as soon as a new rule admits it.
+	may := az.perms.Load().WithDeniedFilters(nil, "")
+	isSuspended := s.share != "" && !may.MayJoin(s.share).Allowed
+	if d, _ := may.MaySubscribe(filter); d.FromAuth || (!d.Allowed && !isSuspended) {
 		return auth.AuthzRequest{}
 	}
 	group, filter, _, _ := topic.ParseShare(filter) // SUBSCRIBE has validated it

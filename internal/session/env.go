@@ -36,6 +36,7 @@ type env struct {
 	ends        queueEnds
 	commands    commands
 	properties  propertyBuffers
+	suspensions suspensions
 	// bytes of QoS 0 messages held for all clients; see order.go
 	heldQoS0 atomic.Int64
 	stop     chan struct{} // closed by Manager.Close

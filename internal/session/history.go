@@ -2,12 +2,17 @@ package session
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/duration"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -16,13 +21,18 @@ import (
 // that were published earlier. The new subscriptions start at the given time in the log, as if the
 // session had been offline since then. Ordering, flow control, permissions and p2p topics therefore
 // work as they do during catch-up. An existing subscription keeps its position, so a client that
-// reconnects and subscribes again gets no duplicates.
+// reconnects and subscribes again gets no duplicates. The request needs a permission of its own;
+// see authorizeReplay.
 const historyProperty = "rocketmqtt-from"
 
 // historyReaders is the maximum number of queues that are searched for the start time concurrently.
 const historyReaders = 16
 
-const badHistory = "rocketmqtt-from requires a valid time, QoS 1 or 2, and a non-shared subscription"
+// The reasons to refuse a request.
+const (
+	badHistory   = "rocketmqtt-from requires a valid time, QoS 1 or 2, and a non-shared subscription"
+	mayNotReplay = "the client may not replay past messages"
+)
 
 // history is a request for past messages in a SUBSCRIBE.
 type history struct {
@@ -64,8 +74,11 @@ func (e *env) parseSince(text string, now time.Time) (ms int64, ok bool) {
 // setStart makes s start at the requested time. It returns nil and an error code if the request is
 // not valid for s.
 func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription, mqtt.ReasonCode) {
-	if h.invalid || s.share != "" || s.QoS == 0 {
-		e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, LogFields: []any{"filter", s.name()}}
+	e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, LogFields: []any{"filter", s.name()}}
+	if !h.invalid && s.share == "" && s.QoS > 0 {
+		e = h.c.authz.authorizeReplay(s)
+	}
+	if e != nil {
 		h.c.report(msgSubscriptionRefused, e)
 		if h.c.wantsReasons {
 			h.w.Reason = e.Reason
@@ -74,6 +87,49 @@ func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription
 	}
 	s.history = &h.since
 	return s, code
+}
+
+// authorizeReplay returns an error unless a rule for $replay/ admits the client to the past messages
+// of s, or the client may read #. Only the reader goroutine calls it, and it may block.
+func (az *authorizer) authorizeReplay(s *subscription) *mqtt.Error {
+	refuse := func(rule, hint string) *mqtt.Error {
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotReplay, LogFields: []any{"filter", s.Filter, "rule", rule, "hint", hint}}
+	}
+	may := az.perms.Load()
+	d, byRule := may.MayReplay(s.Filter)
+	if !d.Allowed {
+		return refuse(ruleSource(d), may.RemedyForReplay(s.Filter))
+	}
+	if az.remote == nil || byRule || d.FromAuth {
+		return nil
+	}
+
+	az.conn.Waits()
+	allowed, err := az.askAboutReplay(s)
+	if err != nil {
+		return authzUnavailable(mqtt.ImplementationSpecific, err)
+	} else if !allowed {
+		return refuse(az.env.authorizerName(), fmt.Sprintf("make the authorization server allow subscribing to %.200q", acl.ReplayPrefix+s.Filter))
+	}
+	return nil
+}
+
+// askAboutReplay asks the authorization server whether the client may read #, and failing that,
+// whether it may read $replay/FILTER.
+func (az *authorizer) askAboutReplay(s *subscription) (allowed bool, err error) {
+	ctx, q := az.remote.ctx, auth.AuthzRequest{Action: acl.Read, Topic: "#", QoS: s.QoS}
+	allowed, _, err = az.ask(ctx, &q)
+	if allowed && az.policy.checkDeliveries { // such a server may allow any subscription
+		allowed, _, err = az.ask(ctx, &auth.AuthzRequest{Action: acl.Read, Delivery: true, Topic: "#"})
+	}
+	if allowed || err != nil {
+		return allowed, err
+	}
+
+	// No rule has admitted the client to this, so an abstention is not enough.
+	q = auth.AuthzRequest{Client: &az.remote.client, Action: acl.Read, Topic: acl.ReplayPrefix + s.Filter, QoS: s.QoS}
+	o, err := az.env.opts.Authorizer.Authorize(ctx, &q)
+	return o.Allowed && !o.Abstained && err == nil, err
 }
 
 // findHistory returns the start positions of s. If s is a new subscription that requests past
@@ -95,7 +151,7 @@ func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.P
 	for first := range min(historyReaders, len(earlier)) {
 		readers.Go(func() {
 			for i := first; i < len(earlier); i += historyReaders {
-				earlier[i].Offset, errs[i] = c.m.opts.Store.At(earlier[i].Queue, *s.history)
+				earlier[i].Offset, errs[i] = c.findHistoryIn(earlier[i].Queue, s)
 			}
 		})
 	}
@@ -109,4 +165,39 @@ func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.P
 	start = s.beginBefore(start, earlier)
 	s.rewindTo = slices.Clone(start)
 	return start, nil
+}
+
+// findHistoryIn returns the offset at which s starts in one queue. If the client's user name was
+// deleted and enrolled again, that is after the messages from before the enrollment.
+func (c *Client) findHistoryIn(q store.Queue, s *subscription) (int64, error) {
+	log := c.m.opts.Store
+	var heldSince int64
+	var hadOtherHolder bool
+	if users := c.m.opts.Users; users != nil {
+		heldSince, hadOtherHolder = users.HeldSince(c.principal)
+	}
+	if !hadOtherHolder || *s.history > heldSince+store.ClockSkew {
+		return log.At(q, *s.history)
+	}
+
+	// At may return too low an offset, so the times of the records decide.
+	from, err := log.At(q, max(*s.history, heldSince))
+	if err != nil {
+		return 0, err
+	}
+	to, err := log.At(q, heldSince+store.ClockSkew)
+	if err != nil {
+		return 0, err
+	}
+	query := &store.Query{Filters: []string{s.Filter}, Match: func(name string) bool { return topic.Match(s.Filter, name) }}
+	scan := store.Scan{Log: log, Query: query, From: store.Position{Queue: q, Offset: from}, To: to}
+	for rec, err := range scan.Records(context.Background()) {
+		if err != nil {
+			return 0, err
+		}
+		if rec.Order.Time > heldSince {
+			return rec.Offset, nil
+		}
+	}
+	return max(from, to), nil
 }

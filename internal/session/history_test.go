@@ -107,7 +107,7 @@ func TestSubscribeFromTimeDuringPublish(t *testing.T) {
 // Past messages are subject to the client's current permissions.
 func TestSubscribeFromTimeObeysPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, ruled(rulesOf(t, "user all", "topic #", "user some", "topic read a/mine")))
+		b := newBroker(t, ruled(rulesOf(t, "user all", "topic #", "user some", "topic read a/mine", "topic read $replay/#")))
 		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 		for _, name := range []string{"a/other", "a/mine", "a/other"} {
 			pub.send(name, name, 1)

@@ -28,7 +28,10 @@ func (m *Manager) Reserve(id string) (release func()) {
 		return nil
 	}
 	m.clients[id] = c
-	return func() { m.forget(c) }
+	return func() {
+		m.forget(c)
+		m.wakeSuspensionSearch() // the imported session may be a member of a group
+	}
 }
 
 // SharedGroups returns the shared subscription groups of this node.

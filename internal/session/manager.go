@@ -32,7 +32,7 @@ type Manager struct {
 	//
 	//	1. link.changeMu
 	//	2. Manager.mu
-	//	3. share.Groups.mu, then share.Group.mu
+	//	3. suspensions.mu, then share.Groups.mu, then share.Group.mu
 	//	4. link.mu
 	//
 	// Group.mu comes before link.mu because a group passes messages to its members. It comes after

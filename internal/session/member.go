@@ -23,9 +23,12 @@ var _ share.Member = (*member)(nil)
 // ID implements share.Member.
 func (m *member) ID() string { return m.id }
 
-// IsPersistent implements share.Member. It needs no lock, because only the reader goroutine joins
-// groups.
-func (m *member) IsPersistent() bool { return m.expiry != 0 }
+// IsPersistent implements share.Member.
+func (m *member) IsPersistent() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.expiry != 0
+}
 
 // Joined implements share.Member.
 func (m *member) Joined(g *share.Group) {
@@ -122,16 +125,25 @@ func (m *member) Adopt(group string) (adopted []store.Position) {
 
 // joinGroup makes the client a connected member of the group that s subscribes to.
 func (m *member) joinGroup(s *subscription) *share.Group {
-	return m.env.groups.Join(m, s.share, &s.Subscription, s.Since)
+	m.env.suspensions.mu.Lock()
+	defer m.env.suspensions.mu.Unlock()
+	g := m.env.groups.Join(m, s.share, &s.Subscription, s.Since)
+	if !m.out.authz.perms.Load().MayJoin(s.share).Allowed && m.IsPersistent() {
+		m.suspend(s) // the rules have changed since SUBSCRIBE was checked
+	}
+	return g
 }
 
 // leaveGroup removes the client from the group that s subscribes to. Deliveries that are in flight
 // are still completed [MQTT-3.10.4-3].
 func (m *member) leaveGroup(s *subscription) {
-	g := m.env.groups.Leave(m, s.share)
-	if g == nil {
-		return
-	}
+	m.env.suspensions.mu.Lock()
+	defer m.env.suspensions.mu.Unlock()
+	m.forgetGroup(m.env.groups.Leave(m, s.share))
+}
+
+// forgetGroup removes a group that the client has left from m.groups. g may be nil.
+func (m *member) forgetGroup(g *share.Group) {
 	m.mu.Lock()
 	if i := slices.Index(m.groups, g); i >= 0 {
 		m.groups = slices.Delete(m.groups, i, i+1)
@@ -142,11 +154,20 @@ func (m *member) leaveGroup(s *subscription) {
 // leaveGroups leaves all groups at the end of the connection. A client with a persistent session
 // remains an offline member.
 func (m *member) leaveGroups() {
+	m.env.suspensions.mu.Lock() // waits for a change of rules that still took the client for live
 	m.mu.Lock()
 	groups := slices.Clone(m.groups)
 	stays := m.expiry != 0
 	back := m.out.window.takeShared(stays)
+	_, suspended := m.sharedSubscriptionsLocked()
 	m.mu.Unlock()
+	m.env.suspensions.mu.Unlock()
+
+	for _, s := range suspended {
+		if !stays {
+			m.env.groups.Leave(m, s.share)
+		}
+	}
 	for _, g := range groups {
 		g.Leave(m, !stays)
 		g.Requeue(positionsOf(back[g.Name()]))

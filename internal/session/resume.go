@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -85,11 +87,21 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 }
 
 // rejoinGroups makes the client a connected member of the groups that its resumed session
-// subscribes to.
+// subscribes to, unless it may no longer join them.
 func (c *Client) rejoinGroups() {
-	for _, s := range c.subs.all { // safe without the lock, because this is the reader goroutine
-		if s.share != "" {
-			c.member.joinGroup(s)
+	if !slices.ContainsFunc(c.subs.all, (*subscription).isShared) { // only the reader goroutine changes the list
+		return
+	}
+	c.env.suspensions.mu.Lock()
+	defer c.env.suspensions.mu.Unlock()
+	may := c.authz.perms.Load()
+	for _, s := range c.subs.all {
+		switch {
+		case !s.isShared():
+		case may.MayJoin(s.share).Allowed || c.expiry == 0:
+			c.env.groups.Join(&c.member, s.share, &s.Subscription, s.Since)
+		default:
+			c.member.suspend(s)
 		}
 	}
 }

@@ -122,7 +122,12 @@ func (s *subscription) readableBy(client string, may *acl.Permissions) func(name
 		}
 		return nil
 	}
-	d, only := may.MaySubscribe(s.name())
+	filter := s.name()
+	// A suspended member gets nothing new, but may complete the deliveries that have started.
+	if s.share != "" && !may.MayJoin(s.share).Allowed && !slices.Contains(may.DeniedFilters(), s.share) {
+		filter = s.Filter
+	}
+	d, only := may.MaySubscribe(filter)
 	if !d.Allowed {
 		return func(string) bool { return false }
 	}

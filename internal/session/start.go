@@ -28,6 +28,7 @@ func New(opts Options) (*Manager, error) {
 	m.stats.Dropped.Trace = m.traceDrop
 	m.commands.receipts.Append, m.commands.receipts.Dropped = opts.Store.Append, &m.stats.Commands.ReceiptsDropped
 	m.policies = newPolicies(&opts)
+	m.suspensions.wake = make(chan struct{}, 1)
 	m.eventWills = newEventWills()
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
@@ -53,6 +54,8 @@ func New(opts Options) (*Manager, error) {
 	})
 	m.stopped.Go(m.tick)
 	m.stopped.Go(m.publishDelayed)
+	m.stopped.Go(m.searchSuspensions)
+	m.wakeSuspensionSearch()
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
 	}

@@ -186,8 +186,11 @@ func (m *Manager) storedReaders(group string, skip func(client string) bool) (re
 		if s == nil {
 			continue
 		}
-		members[id] = storedSubscription(id, &store.Subscription{Filter: group}, m.possiblePermissions(s))
-		if members[id].Only == nil {
+		anyOf := m.possiblePermissions(s)
+		members[id] = storedSubscription(id, &store.Subscription{Filter: group}, anyOf)
+		// The rule that admits a suspended member may also be the one that lets it read.
+		maySuspend := slices.ContainsFunc(anyOf, func(may *acl.Permissions) bool { return !may.MayJoin(group).Allowed })
+		if members[id].Only == nil || maySuspend {
 			return func(string) string { return id }, nil
 		}
 	}

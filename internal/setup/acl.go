@@ -16,7 +16,10 @@ pattern write $SYS/broker/connection/%%c/state
 #   topic consume $share/workers/devices/#
 pattern deny $share/#
 
-# This user may use all topics, read the broker's statistics, and join any group.
+# Only users that may read # can replay past messages. To let each user replay its own branch, add:
+#   pattern read $replay/devices/%%u/#
+
+# This user may use and replay all topics, read the broker's statistics, and join any group.
 user %s
 topic readwrite #
 topic read $SYS/#

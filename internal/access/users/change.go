@@ -66,9 +66,6 @@ func checkName(name string) error {
 	if len(name) > maxName {
 		return invalid("the user name is longer than %d bytes", maxName)
 	}
-	if name == "$bridge" { // store.ConsumerPrincipal, whose sessions are trusted
-		return invalid("the user name $bridge is reserved")
-	}
 	if err := auth.CheckPrincipal(name); err != nil {
 		return invalid("%v", err)
 	}
@@ -179,6 +176,11 @@ func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 		return "", nil
 	default:
 		d.Outcome, d.WasDeleted = Created, wasDeleted
+	}
+
+	next.recreated = old.recreated
+	if d.WasDeleted {
+		next.recreated = l.currentTime()
 	}
 
 	if d.Outcome == Replaced && d.KeepOld > 0 {

@@ -12,7 +12,7 @@ import (
 // entry is a user or a tombstone, as one line of the journal. Keeping it in that form costs one
 // allocation per user. It is a stored format, whose fields are separated by tabs:
 //
-//	name  revoked  version  since reset  hash  [old hash  until  store until]...  CRC-32
+//	name  revoked  version  since reset  hash  [old hash  until  store until]...  [mark  0  0]  CRC-32
 type entry string
 
 // fields is a decoded entry. Times are Unix milliseconds.
@@ -26,6 +26,9 @@ type fields struct {
 	sinceReset int64
 	hash       string // empty in a tombstone
 	old        []oldHash
+	// recreated is when the user was created again after its latest deletion. It is zero if the user
+	// was never deleted, or if version 0.8 or an import wrote the entry.
+	recreated instant
 }
 
 // oldHash is a password that a rotation has kept.
@@ -43,6 +46,9 @@ func (f fields) encode() entry {
 	b := fmt.Appendf(make([]byte, 0, 128), "%s\t%d\t%d\t%d\t%s\t", f.name, f.revoked, f.version, f.sinceReset, f.hash)
 	for _, o := range f.old {
 		b = fmt.Appendf(b, "%s\t%d\t%d\t", o.hash, o.until, o.storeUntil)
+	}
+	if f.recreated != (instant{}) {
+		b = fmt.Appendf(b, recreatedMark+"\t0\t0\t", f.recreated.wall, f.recreated.store)
 	}
 	return entry(fmt.Appendf(b, "%08x", crc32.ChecksumIEEE(b)))
 }
@@ -90,7 +96,9 @@ func (e entry) fields() (f fields) {
 	}
 	f.name, f.revoked, f.version, f.sinceReset, f.hash = text(), number(), number(), number(), text()
 	for rest != "" {
-		f.old = append(f.old, oldHash{text(), number(), number()})
+		if o := (oldHash{text(), number(), number()}); !f.recreated.parse(o.hash) {
+			f.old = append(f.old, o)
+		}
 	}
 	return f
 }

@@ -272,8 +272,9 @@ func TestLimits(t *testing.T) {
 	n.revoke("c")
 	for _, c := range []Change{{Name: "b"}, {Name: "b", Password: "chosen"}} {
 		n.set(c)
-		if amountOf(n.Get("b")).bytes != c.maxSize() {
-			t.Errorf("%+v takes %d bytes, but Check expects %d", c, amountOf(n.Get("b")).bytes, c.maxSize())
+		// The name was deleted, and the mark is shorter on a node without store time.
+		if got, want := amountOf(n.Get("b")).bytes+int64(len("1800000000000")-1), c.maxSize()+maxMarkSize; got != want {
+			t.Errorf("%+v takes up to %d bytes, but Check expects %d", c, got, want)
 		}
 	}
 }

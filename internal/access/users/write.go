@@ -112,6 +112,9 @@ func (l *List) checkChanges(changes iter.Seq[Change]) error {
 		if creates {
 			more.add(amount{1, c.maxSize() - amountOf(old).bytes}, 1)
 		}
+		if creates && old != "" {
+			more.bytes += maxMarkSize
+		}
 		if more.users > MaxUsers || more.bytes > l.opts.MaxBytes {
 			break // the caller may need memory for each change
 		}

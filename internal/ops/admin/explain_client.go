@@ -141,14 +141,17 @@ func (e *explainer) unnamedRefusals() string {
 // checkSubscription looks for a subscription that matches the topic.
 func (e *explainer) checkSubscription() bool {
 	refused := e.refusedSubscription()
-	var denied string // a filter
+	var denied, closedGroup string // filters
+	var closedBy *acl.Permissions
 	var names []string
 	for _, f := range e.client.Filters {
 		if !f.Given { // nobody chose it, so it cannot be misspelled
 			names = append(names, f.Filter)
 		}
-		switch {
+		switch keptOutBy := e.keptOutOf(f.Filter); {
 		case !f.matches(e.topic, e.id):
+		case keptOutBy != nil:
+			closedGroup, closedBy = f.Filter, keptOutBy
 		case f.Only != nil && !f.Only(e.topic):
 			denied = f.Filter
 		default:
@@ -161,6 +164,8 @@ func (e *explainer) checkSubscription() bool {
 	switch held := e.heldFilter(); {
 	case held != "":
 		return e.stopAtHeldFilter(held)
+	case closedGroup != "":
+		return e.stop("the client is not allowed to join the group "+closedGroup, closedBy.RemedyForGroup(closedGroup))
 	case denied != "":
 		return e.explainDeniedRead(denied)
 	case refused != nil:
@@ -175,14 +180,31 @@ func (e *explainer) checkSubscription() bool {
 	return e.stop(fmt.Sprintf("the topic matches none of the client's filters: %s%s", filter, why), fmt.Sprintf("subscribe to %s", e.topic))
 }
 
+// permissions returns the rules of the client's connection to this node, or else those that it can get.
+func (e *explainer) permissions() []*acl.Permissions {
+	if c := e.a.opts.Sessions.Client(e.id); c != nil {
+		return []*acl.Permissions{c.Permissions()}
+	}
+	return e.a.opts.Sessions.PossiblePermissions(e.id, e.client.User)
+}
+
+// keptOutOf returns the rules that do not let the client join the group of a filter. It returns nil
+// if the client may be able to join, or if the filter is not shared.
+func (e *explainer) keptOutOf(filter string) (may *acl.Permissions) {
+	if !strings.HasPrefix(filter, "$share/") {
+		return nil
+	}
+	for _, may = range e.permissions() {
+		if may.MayJoin(filter).Allowed {
+			return nil
+		}
+	}
+	return may
+}
+
 // explainDeniedRead is for a client whose subscription matches a topic that it may not read.
 func (e *explainer) explainDeniedRead(filter string) bool {
-	anyOf := e.a.opts.Sessions.PossiblePermissions(e.id, e.client.User)
-	c := e.a.opts.Sessions.Client(e.id)
-	if c != nil {
-		anyOf = []*acl.Permissions{c.Permissions()}
-	}
-	for _, may := range anyOf {
+	for _, may := range e.permissions() {
 		if d, _ := may.MaySubscribe(filter); d.ByFilter {
 			return e.stop(fmt.Sprintf("the client is not allowed to use the filter %s (%s)", filter, d.Source),
 				"subscribe with another filter, or change that rule")
@@ -190,7 +212,7 @@ func (e *explainer) explainDeniedRead(filter string) bool {
 	}
 
 	cause := "the client is not allowed to read this topic"
-	if c != nil {
+	if c := e.a.opts.Sessions.Client(e.id); c != nil {
 		if d := c.MayRead(e.topic); !d.Allowed {
 			cause += " (" + cmp.Or(d.Source, "no matching rule") + ")"
 		}
@@ -226,7 +248,7 @@ func (e *explainer) stopAtHeldFilter(filter string) bool {
 
 func (e *explainer) stopAtSubscription(refused *nodeEvent) bool {
 	why, remedy := describeRefusal(refused, fmt.Sprintf("read %q", refused.details.filter))
-	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.when(refused), why), remedy)
+	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.when(refused), why), cmp.Or(refused.Hint, remedy))
 }
 
 // checkRefusals runs if no topic was given. It checks whether the client's current connection was

@@ -62,9 +62,24 @@ func nameHolders(all []Problem, holders *metrics.Holders, notReady error) {
 // addProblemSources reports the problems that follow from the clients' events and waiting messages.
 func (a *Admin) addProblemSources() {
 	h := a.opts.History
-	for _, find := range []func(time.Time) []Problem{h.refused.problems, h.flapping.problems, h.churn.problems, a.waitProblems} {
+	for _, find := range []func(time.Time) []Problem{
+		h.refused.problems, h.flapping.problems, h.churn.problems, a.waitProblems, a.suspendedMembers,
+	} {
 		a.opts.Problems.AddSource(health.Clients, func() []Problem { return find(time.Now()) })
 	}
+}
+
+// suspendedMembers reports the stored members of groups that they may not join.
+func (a *Admin) suspendedMembers(time.Time) []Problem {
+	s := a.opts.Sessions.SuspendedMembers()
+	if s == nil {
+		return nil
+	}
+	text := fmt.Sprintf("client %q is a stored member of the group %q, but may not join it%s; it gets no messages, "+
+		"and the group keeps its backlog", truncate(s.Client), truncate(s.Group), andOthers(s.Count, "member"))
+	p := health.SubscriptionsRefused.New(text).WithHint(s.Remedy + ", or run rocketmqtt sessions delete " + shellQuote(truncate(s.Client)))
+	p.Subject = health.Subject{Kind: health.ClientSubject, Name: truncate(s.Client), User: truncate(s.User), Topic: truncate(s.Group)}
+	return []Problem{p}
 }
 
 // healthOf summarizes a result of Admin.problems.

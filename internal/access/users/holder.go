@@ -1,0 +1,54 @@
+package users
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// A name that is created again after a deletion may belong to somebody else, who must not read what
+// was published for its former holder. A rotation or a new password does not change the holder.
+
+// recreatedMark stores fields.recreated in place of an old hash. Version 0.8 takes it for a password
+// that ended in 1970.
+const (
+	recreatedPrefix = "recreated:"
+	recreatedMark   = recreatedPrefix + "%d:%d"
+	maxMarkSize     = 42 // with both times and its separators
+)
+
+// instant is a time in Unix milliseconds. As in oldHash, store is 0 if a node of a cluster wrote it.
+type instant struct{ wall, store int64 }
+
+// parse sets t if text is a recreatedMark.
+func (t *instant) parse(text string) bool {
+	if !strings.HasPrefix(text, recreatedPrefix) {
+		return false
+	}
+	_, err := fmt.Sscanf(text, recreatedMark, &t.wall, &t.store)
+	return err == nil
+}
+
+func (l *List) currentTime() instant {
+	t := instant{wall: l.opts.Now().UnixMilli()}
+	if l.opts.Clock != nil {
+		t.store = l.opts.Clock.Now().UnixMilli()
+	}
+	return t
+}
+
+// HeldSince returns the store time up to which a name has belonged to a former holder, in Unix
+// milliseconds. ok is false if the name has never been deleted.
+func (l *List) HeldSince(name string) (ms int64, ok bool) {
+	f := l.Get(name).fields()
+	since := max(f.revoked, f.recreated.wall) // without the mark, only the deletion is known
+	switch {
+	case f.revoked == 0:
+		return 0, false
+	case l.opts.Clock == nil:
+		return since, true
+	case f.recreated.store != 0:
+		return f.recreated.store, true
+	}
+	return l.opts.Clock.FromWall(time.UnixMilli(since)), true
+}
