@@ -186,7 +186,8 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 // needs one. name begins with $replay/.
 func appendServerReplay(cfg *config.Config, client *auth.Request, name string, lines []string) (_ []string, err error) {
 	for _, filter := range []string{"#", name} {
-		lines, err = appendServerDecisions(cfg, client, "", filter, true, append(lines, "httpAclUrl must allow this filter or the other: "+filter))
+		lines = append(lines, "httpAclUrl, which must allow one of two filters, about "+filter+":")
+		lines, err = appendServerDecisions(cfg, client, "", filter, true, lines)
 		if err != nil {
 			return nil, err
 		}

@@ -89,8 +89,8 @@ func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription
 	return s, code
 }
 
-// authorizeReplay returns an error unless a rule for $replay/ admits the client to the past messages
-// of s, or the client may read #. Only the reader goroutine calls it, and it may block.
+// authorizeReplay returns an error unless a rule for $replay/ admits the client to the past
+// messages of s, or the client may read #. Only the reader goroutine calls it, and it may block.
 func (az *authorizer) authorizeReplay(s *subscription) *mqtt.Error {
 	refuse := func(rule, hint string) *mqtt.Error {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotReplay, LogFields: []any{"filter", s.Filter, "rule", rule, "hint", hint}}
@@ -109,7 +109,8 @@ func (az *authorizer) authorizeReplay(s *subscription) *mqtt.Error {
 	if err != nil {
 		return authzUnavailable(mqtt.ImplementationSpecific, err)
 	} else if !allowed {
-		return refuse(az.env.authorizerName(), fmt.Sprintf("make the authorization server allow subscribing to %.200q", acl.ReplayPrefix+s.Filter))
+		hint := fmt.Sprintf("make the authorization server allow subscribing to %.200q", acl.ReplayPrefix+s.Filter)
+		return refuse(az.env.authorizerName(), hint)
 	}
 	return nil
 }

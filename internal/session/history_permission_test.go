@@ -18,17 +18,17 @@ func TestReplayNeedsPermission(t *testing.T) {
 		want   mqtt.ReasonCode
 		hint   string
 	}{
-		"own topics":               {file: []string{own}, want: mqtt.NotAuthorized, hint: "topic read $replay/a/#"},
-		"line":                     {file: []string{own, line}, want: mqtt.GrantedQoS1},
-		"all topics":               {file: []string{"pattern read #"}, want: mqtt.GrantedQoS1},
-		"server: #":                {server: &fakeAuthorizer{denied: []string{"$"}}, want: mqtt.GrantedQoS1},
-		"server: $replay":          {server: &fakeAuthorizer{denied: []string{"#"}}, want: mqtt.GrantedQoS1},
-		"server: own topics":       {server: &fakeAuthorizer{denied: []string{"#", "$"}}, want: mqtt.NotAuthorized, hint: "$replay/a/#"},
-		"server: unavailable":      {server: &fakeAuthorizer{}, want: mqtt.ImplementationSpecific},
-		"line and server":          {file: []string{own, line}, server: &fakeAuthorizer{denied: []string{"#", "$"}}, want: mqtt.GrantedQoS1},
-		"server denies the topics": {file: []string{own, line}, server: &fakeAuthorizer{denied: []string{"a"}}, want: mqtt.NotAuthorized},
-		"server only restricts":    {file: []string{own}, server: &fakeAuthorizer{}, want: mqtt.NotAuthorized},
-		"server abstains":          {file: []string{"pattern read #"}, server: &fakeAuthorizer{abstain: true}, want: mqtt.GrantedQoS1},
+		"own topics":            {file: []string{own}, want: mqtt.NotAuthorized, hint: "topic read $replay/a/#"},
+		"line":                  {file: []string{own, line}, want: mqtt.GrantedQoS1},
+		"all topics":            {file: []string{"pattern read #"}, want: mqtt.GrantedQoS1},
+		"server: #":             {server: &fakeAuthorizer{denied: []string{"$"}}, want: mqtt.GrantedQoS1},
+		"server: $replay":       {server: &fakeAuthorizer{denied: []string{"#"}}, want: mqtt.GrantedQoS1},
+		"server: own topics":    {server: &fakeAuthorizer{denied: []string{"#", "$"}}, want: mqtt.NotAuthorized, hint: "$replay/a/#"},
+		"server: unavailable":   {server: &fakeAuthorizer{}, want: mqtt.ImplementationSpecific},
+		"line and server":       {file: []string{own, line}, server: &fakeAuthorizer{denied: []string{"#", "$"}}, want: mqtt.GrantedQoS1},
+		"server denies a/#":     {file: []string{own, line}, server: &fakeAuthorizer{denied: []string{"a"}}, want: mqtt.NotAuthorized},
+		"server only restricts": {file: []string{own}, server: &fakeAuthorizer{}, want: mqtt.NotAuthorized},
+		"server abstains":       {file: []string{"pattern read #"}, server: &fakeAuthorizer{abstain: true}, want: mqtt.GrantedQoS1},
 		"server denies #, and abstains": {
 			file: []string{"pattern read #"}, server: &fakeAuthorizer{denied: []string{"#"}, abstain: true}, want: mqtt.NotAuthorized,
 		},

@@ -167,7 +167,7 @@ func (m *Manager) findSuspended() (found *SuspendedMembers, err error) {
 	return found, nil
 }
 
-// permissionsOfMember returns the permissions that a stored member has or can get, if they are known.
+// permissionsOfMember returns the permissions that a stored member has or can get, if known.
 func (m *Manager) permissionsOfMember(id string) (user string, anyOf []*acl.Permissions, err error) {
 	if c := m.Client(id); c != nil {
 		return c.principal, []*acl.Permissions{c.Permissions()}, nil

@@ -99,6 +99,37 @@ func TestSameAsMosquitto(t *testing.T) {
 	}
 }
 
+// Package acl rejects these lines, because mosquitto accepts them and denies nothing.
+func TestRejectedLinesDenyNothingInMosquitto(t *testing.T) {
+	lines := []string{
+		"topic deny write vault/#", "topic deny vault/*", `topic deny "vault/key"`, "topic readwrite !vault/key",
+		"topic deny vault/key // keep out", "topic read vault/#", "pattern deny vault/#",
+	}
+	text := fmt.Sprintf("user %s\ntopic #\n", admin)
+	for i, line := range lines {
+		section := fmt.Sprintf("user u%d\ntopic #\n%s\n", i, line)
+		if _, err := acl.Parse("acl.conf", []byte(section)); err == nil {
+			t.Errorf("%q is accepted", line)
+		}
+		text += section
+	}
+	file := filepath.Join(t.TempDir(), "acl.conf")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	b := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{"acl_file " + file, "log_type error"}})
+	var clients []testClient
+	for i := range lines {
+		clients = append(clients, connect(t, b, fmt.Sprint("c", i), fmt.Sprint("u", i)))
+	}
+	for i, topics := range published(t, b, clients, []string{"vault/key"}) {
+		if !topics["vault/key"] {
+			t.Errorf("%q has an effect in mosquitto", lines[i])
+		}
+	}
+}
+
 func connect(t *testing.T, b *broker.Broker, id, user string) testClient {
 	t.Helper()
 	hello := mqtttest.Hello(id)

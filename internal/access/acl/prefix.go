@@ -9,9 +9,9 @@ import (
 
 // This file has what the rules for $share/ (group.go) and $replay/ (replay.go) have in common.
 
-// findRuleForPrefix returns the rule that decides about a filter with one of these prefixes, or nil.
-// A grant applies if it covers the whole filter. A deny applies if it names the prefix and matches
-// any part of the filter.
+// findRuleForPrefix returns the rule that decides about a filter with one of these prefixes, or
+// nil. A grant applies if it covers the whole filter. A deny applies if it names the prefix and
+// matches any part of the filter.
 func (p *Permissions) findRuleForPrefix(name string, namesPrefix func(*Entry) bool) *rule {
 	levels := slices.Collect(topic.Levels(name))
 	denies := func(r *rule) bool {

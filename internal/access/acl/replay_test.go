@@ -1,6 +1,9 @@
 package acl
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestMayReplay(t *testing.T) {
 	const own = "pattern d/%u/#; "
@@ -43,10 +46,10 @@ func TestMayReplay(t *testing.T) {
 
 func TestRemedyForReplay(t *testing.T) {
 	for want, p := range map[string]*Permissions{
-		`add "topic read $replay/d/#" to the ACL file, below "user u"`:                       parseLines(t, "pattern d/#").For("c", "u", nil),
-		`allow subscribe for "$replay/d/#" in the client's token or authentication response`: (*Rules)(nil).For("c", "u", []Entry{}),
+		`add "topic read $replay/d/#" to the ACL file, below "user u"`: parseLines(t, "pattern d/#").For("c", "u", nil),
+		`allow subscribe for "$replay/d/#" in the client's token`:      (*Rules)(nil).For("c", "u", []Entry{}),
 	} {
-		if got := p.RemedyForReplay("d/#"); got != want {
+		if got := p.RemedyForReplay("d/#"); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -79,7 +79,8 @@ func (s *overlapSearch) searchSection(user string) {
 	for _, narrow := range own {
 		denyPattern := fmt.Sprintf("%.200q", "pattern deny "+narrow.Filter)
 		if wide := s.findWider(narrow, own); wide != nil {
-			s.report(narrow, "topic", wide, "narrow that line or, if it may apply to all clients, make it a pattern line and add "+denyPattern)
+			s.report(narrow, "topic", wide,
+				"narrow that line or, if it may apply to all clients, make it a pattern line and add "+denyPattern)
 			continue
 		}
 
@@ -106,7 +107,8 @@ func (s *overlapSearch) checkJoinGrants(user string) {
 		}
 		s.comparisons += expandCost * (len(p.section.rules) + len(s.rules.patterns))
 		if d, _ := p.maySubscribeShared(group, filter); d == (Decision{}) {
-			s.warn(r.Source, r.Filter, "this allows joining the group, but its topics are checked without its prefix: use consume to allow both")
+			s.warn(r.Source, r.Filter,
+				"this allows joining the group, but its topics are checked without its prefix: use consume to allow both")
 		}
 	}
 }
@@ -126,7 +128,7 @@ func (s *overlapSearch) expandRules(rules []rule, client, user string) (all []ex
 func (e expanded) isOneWay() bool { return e.Allow && (e.Actions == Read || e.Actions == Publish) }
 
 // findWider returns a grant of the access that narrow leaves out, if the other grants also make
-// narrow unnecessary. Otherwise it returns nil. If a deny line overrides both, it returns that line.
+// narrow unnecessary. Otherwise it returns nil. If a deny overrides both, it returns that deny.
 func (s *overlapSearch) findWider(narrow expanded, grants []expanded) (wide *rule) {
 	if !narrow.isOneWay() || s.comparisons >= maxComparisons {
 		return nil
@@ -190,8 +192,8 @@ type denyLine struct {
 	kind, user string
 }
 
-// checkPrefixDeny rejects a deny for $queue/ or $delayed/, because rules apply to what follows these
-// prefixes. Beside a grant with the prefix, it is about ordinary topics.
+// checkPrefixDeny rejects a deny for $queue/ or $delayed/, because rules apply to what follows
+// these prefixes. Beside a grant with the prefix, it is about ordinary topics.
 func (s *overlapSearch) checkPrefixDeny(deny denyLine) {
 	prefix, rest, _ := strings.Cut(deny.Filter, "/")
 	if s.grantedPrefixes[prefix] {
@@ -206,7 +208,8 @@ func (s *overlapSearch) checkPrefixDeny(deny denyLine) {
 	if meant.Filter != "" && meant.Filter != "#" {
 		remedy = fmt.Sprintf("write %.200q", meant.line(deny.kind))
 	}
-	s.fail(deny.Source, fmt.Errorf("%.80q: the line denies nothing, because rules never see the prefix %s/: %s", deny.Filter, prefix, remedy))
+	s.fail(deny.Source, fmt.Errorf("%.80q: the line denies nothing, because rules never see the prefix %s/: %s",
+		deny.Filter, prefix, remedy))
 }
 
 // checkDenyPattern rejects a deny pattern that restricts no other pattern, and thus seems to be

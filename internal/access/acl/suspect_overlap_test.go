@@ -117,7 +117,8 @@ func TestReadOnlyExceptions(t *testing.T) {
 
 func TestSearchForOverlapsIsBounded(t *testing.T) {
 	lines := strings.Repeat("topic read a\n", 3000)
-	if got := errorOf("topic b/#; topic read b/early\n" + lines + "topic read b/late"); !strings.Contains(got, "early") || strings.Contains(got, "late") {
+	got := errorOf("topic b/#; topic read b/early\n" + lines + "topic read b/late")
+	if !strings.Contains(got, "early") || strings.Contains(got, "late") {
 		t.Errorf("got %q, want only the early line", got)
 	}
 }

@@ -10,7 +10,8 @@ func TestFailedDenyRefusesTheRules(t *testing.T) {
 		[]any{map[string]any{"permission": "deny", "action": "all", "topic": "vault/*"}},
 		map[string]any{"all": []any{"#", "!vault/#"}},
 	} {
-		if _, err := ParseRules(map[string]any{"acl": rules}, &Request{}, "w"); err == nil || !strings.Contains(err.Error(), `deny "vault/#"`) {
+		_, err := ParseRules(map[string]any{"acl": rules}, &Request{}, "w")
+		if err == nil || !strings.Contains(err.Error(), `deny "vault/#"`) {
 			t.Errorf("%v: got %v", rules, err)
 		}
 	}

@@ -12,7 +12,9 @@ import (
 // entry is a user or a tombstone, as one line of the journal. Keeping it in that form costs one
 // allocation per user. It is a stored format, whose fields are separated by tabs:
 //
-//	name  revoked  version  since reset  hash  [old hash  until  store until]...  [mark  0  0]  CRC-32
+//	name  revoked  version  since reset  hash  [old hash  until  store until]...  CRC-32
+//
+// The last old hash may be a recreatedMark.
 type entry string
 
 // fields is a decoded entry. Times are Unix milliseconds.
@@ -26,8 +28,8 @@ type fields struct {
 	sinceReset int64
 	hash       string // empty in a tombstone
 	old        []oldHash
-	// recreated is when the user was created again after its latest deletion. It is zero if the user
-	// was never deleted, or if version 0.8 or an import wrote the entry.
+	// recreated is when the user was created again after its latest deletion. It is zero if the
+	// user was never deleted, or if version 0.8 or an import wrote the entry.
 	recreated instant
 }
 

@@ -9,15 +9,15 @@ import (
 // A name that is created again after a deletion may belong to somebody else, who must not read what
 // was published for its former holder. A rotation or a new password does not change the holder.
 
-// recreatedMark stores fields.recreated in place of an old hash. Version 0.8 takes it for a password
-// that ended in 1970.
+// recreatedMark stores fields.recreated in place of an old hash. Version 0.8 takes it for a
+// password that ended in 1970.
 const (
 	recreatedPrefix = "recreated:"
 	recreatedMark   = recreatedPrefix + "%d:%d"
 	maxMarkSize     = 42 // with both times and its separators
 )
 
-// instant is a time in Unix milliseconds. As in oldHash, store is 0 if a node of a cluster wrote it.
+// instant is a time in Unix milliseconds. As in oldHash, store is 0 in a cluster.
 type instant struct{ wall, store int64 }
 
 // parse sets t if text is a recreatedMark.

@@ -180,7 +180,7 @@ func (e *explainer) checkSubscription() bool {
 	return e.stop(fmt.Sprintf("the topic matches none of the client's filters: %s%s", filter, why), fmt.Sprintf("subscribe to %s", e.topic))
 }
 
-// permissions returns the rules of the client's connection to this node, or else those that it can get.
+// permissions returns the rules of the client's connection to this node, or else its possible ones.
 func (e *explainer) permissions() []*acl.Permissions {
 	if c := e.a.opts.Sessions.Client(e.id); c != nil {
 		return []*acl.Permissions{c.Permissions()}

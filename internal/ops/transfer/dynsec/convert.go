@@ -42,7 +42,8 @@ func Convert(text []byte) (*Result, error) {
 	const banner = "# Converted from dynamic-security.json by rocketmqtt import.\n"
 	c.passwords.WriteString(banner)
 	c.acl.WriteString(banner + "\n# Only the lines below let a client join a shared subscription.\npattern deny $share/#\n")
-	c.writeSection("(anonymous)", "\n# Anonymous clients, if they may connect.\n", c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
+	c.writeSection("(anonymous)", "\n# Anonymous clients, if they may connect.\n",
+		c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
 	seen := map[string]bool{}
 	for i := range c.Clients {
 		if u := &c.Clients[i]; !seen[u.Username] {

@@ -57,7 +57,9 @@ func TestFailedDenialRemovesAccess(t *testing.T) {
 	testutil.Must(t, err)
 	rules, err := acl.Parse("acl", r.ACL)
 	testutil.Must(t, err)
-	isReported := slices.ContainsFunc(r.LeftOut, func(l LeftOut) bool { return l.Name == "ann" && strings.Contains(l.Reason, "vault/#") })
+	isReported := slices.ContainsFunc(r.LeftOut, func(l LeftOut) bool {
+		return l.Name == "ann" && strings.Contains(l.Reason, "vault/#")
+	})
 	if !isReported || rules.For("c", "ann", nil).MayPublish("vault/key").Allowed {
 		t.Errorf("left out %v, and wrote:\n%s", r.LeftOut, r.ACL)
 	}
