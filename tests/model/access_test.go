@@ -27,12 +27,14 @@ type access struct {
 	source string // "", "file", "http" or "go-auth"
 	server *http.Server
 
+	excluded exclusions // only in a file
+
 	mu    sync.Mutex // guards fault and device.grants against the server's goroutines
 	fault step       // nil while the server works
 }
 
 func newAccess(w *world) *access {
-	a := &access{w: w, source: w.setup.text("acl")}
+	a := &access{w: w, source: w.setup.text("acl"), excluded: exclusions{}}
 	l, _ := w.net.NewHost().Listen("127.0.0.1:8000")
 	a.server = &http.Server{Handler: a}
 	go a.server.Serve(l) //nolint:errcheck // fails only when it is closed
@@ -70,9 +72,10 @@ func (a *access) writeFiles() {
 
 func (a *access) writeACL() {
 	var acl strings.Builder
+	acl.WriteString("user nobody\ntopic read $share/#\n") // so that joining always needs a grant
 	for _, d := range a.w.devices {
 		g := d.grants[len(d.grants)-1]
-		fmt.Fprintf(&acl, "user %s\n", d.name)
+		fmt.Fprintf(&acl, "user %s\n%s", d.name, a.excluded.grantsOf(d))
 		for _, level := range g.read {
 			fmt.Fprintf(&acl, "topic read %c/#\n", level)
 		}
@@ -106,9 +109,13 @@ func (a *access) deny(d *device, s step) {
 	d.grants[len(d.grants)-1].end(a.w.now())
 	d.grants = append(d.grants, grant{since(a.w.now()), except(s.text("read")), except(s.text("write"))})
 	a.mu.Unlock()
-	if a.source != "file" {
-		return
+	if a.source == "file" {
+		a.excluded.set(d, s, a.w.now())
+		a.reloadACL()
 	}
+}
+
+func (a *access) reloadACL() {
 	a.writeACL()
 	for _, p := range a.w.brokers[0].nodes {
 		p.signalReload()
@@ -152,6 +159,8 @@ func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case q.Action == "publish" || q.Acc == "2":
 		allowed = covers(g.write, q.Topic)
+	case strings.HasPrefix(q.Topic, "$replay/"):
+		allowed = true
 	case q.Acc == "4": // go-auth is asked again for each topic
 		filter := q.Topic
 		if shared, ok := strings.CutPrefix(filter, "$share/"); ok {

@@ -106,7 +106,7 @@ func (o *oracle) checkIdentifiers(d *delivery) {
 // has enough of them to reach the limit of those that may wait.
 func (o *oracle) checkLenientSuback(sub *subscription) {
 	d := sub.session.device
-	if !sub.via.node.lenient || !o.maySubscribe(sub, sub.requested).always || d.site.faultsExcept(d.site.fills).overlaps(sub.requested) {
+	if !sub.via.node.lenient || !o.mustBeGranted(sub) || d.site.faultsExcept(d.site.fills).overlaps(sub.requested) {
 		return
 	}
 	due := o.settled(d.site, d.deadline(sub.requested.from))

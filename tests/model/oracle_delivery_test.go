@@ -67,7 +67,8 @@ func (o *oracle) mustGet(s *subscription, m *message) bool {
 	}
 	return s.certain.from < m.published.from ||
 		(s.replay > 0 && !s.renews && m.qos > 0 && s.certain.from-s.replay < m.published.from &&
-			!o.mayBeReclaimed(m, s.certain.from) && !site.migrations.overlaps(span{m.published.from, s.certain.from}))
+			!o.mayPredateHolder(s, m) && !o.mayBeReclaimed(m, s.certain.from) &&
+			!site.migrations.overlaps(span{m.published.from, s.certain.from}))
 }
 
 // isNamedBy reports whether the identifiers include that of s, or of an heir to its backlog.

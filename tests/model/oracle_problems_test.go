@@ -30,7 +30,7 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 		})
 	case "SubscriptionsRefused":
 		return slices.ContainsFunc(o.subscriptionsAt(local), func(sub *subscription) bool {
-			return sub.certain.from == never && sub.requested.overlaps(last(refusalHold))
+			return (sub.certain.from == never && sub.requested.overlaps(last(refusalHold))) || o.mayBeKeptOut(sub, now)
 		})
 	case "Flapping":
 		return slices.ContainsFunc(o.devices, func(dev *device) bool { return p.names(dev.name) && dev.mayFlap(last(churnHold)) })

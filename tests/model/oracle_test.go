@@ -18,10 +18,17 @@ type oracle struct {
 	stalls  map[string]spans     // by kind of consumer
 	needed  map[*message]instant // the results of neededUntil, if the store has a limit
 	missing []miss
+
+	excluded exclusions
 }
 
-func check(h *history) []finding {
-	o := &oracle{history: h, needed: map[*message]instant{}}
+func check(h *history, excluded exclusions) []finding {
+	o := &oracle{history: h, needed: map[*message]instant{}, excluded: excluded}
+	for e, times := range excluded {
+		if e.from == "groups" { // such a member counts as offline
+			e.device.absences = append(e.device.absences, times...)
+		}
+	}
 	o.decideFates()
 	o.crowded = o.findCrowding()
 	if o.crowded != nil {
@@ -32,6 +39,8 @@ func check(h *history) []finding {
 		o.checkActions(d)
 		for _, s := range d.sessions {
 			o.checkDeliveries(s)
+			o.checkExclusions(s)
+			o.checkFormerHolders(s)
 			o.checkResends(s)
 			o.checkMarkers(s)
 			o.checkProvenance(s)
@@ -147,7 +156,8 @@ func (o *oracle) mayWrite(m *message, during span) permission {
 
 func (o *oracle) mayRead(sub *subscription, m *message, during span) permission {
 	p := o.permitted(sub.session.device, during, func(g grant) bool { return covers(g.read, m.topic) })
-	p.always = p.always && o.maySubscribe(sub, during).always
+	declines := sub.session.expiry == 0 && o.mayBeKeptOut(sub, during) // only a stored member keeps its backlog
+	p.always = p.always && o.maySubscribe(sub, during).always && !declines
 	return p
 }
 
@@ -244,7 +254,7 @@ func (o *oracle) checkSessionPresent(d *device, c *connection, earlier []*connec
 
 func (o *oracle) checkSuback(sub *subscription) {
 	d := sub.session.device
-	if sub.refused && o.maySubscribe(sub, sub.requested).always && !o.impaired(d.site, sub.requested) {
+	if sub.refused && o.mustBeGranted(sub) && !o.impaired(d.site, sub.requested) {
 		o.report("subscription refused without cause", "%s to %s at %v", d.name, sub.name, sub.requested.from)
 	}
 }

@@ -92,8 +92,9 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 			}
 		}
 		ran = w.performed
+		w.access.endExclusions()
 		w.drain()
-		found = check(&w.history)
+		found = check(&w.history, w.access.excluded)
 		if found == nil {
 			w.auditExpiry()
 			w.auditShares()
