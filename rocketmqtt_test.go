@@ -130,6 +130,16 @@ func TestSet(t *testing.T) {
 	}
 }
 
+func TestEmptyValueKeepsThePackagesDefault(t *testing.T) {
+	b := start(t, rocketmqtt.Options{
+		Set:          map[string]string{"bindAddress": ""},
+		Authenticate: func(context.Context, rocketmqtt.Client, []byte) error { return nil },
+	})
+	if !strings.HasPrefix(b.Addr(), "127.0.0.1:") {
+		t.Errorf("listening on %s", b.Addr())
+	}
+}
+
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		start(b, rocketmqtt.Options{})

@@ -56,6 +56,9 @@ func TestInitMovesEditedBrokerToCluster(t *testing.T) {
 	m.write(conf+"/devices.tsv", "pump-7\tsecret\n")
 	m.write(conf+"/empty", "")
 	m.write(m.conf+"/acl", "topic read #\n")
+	written, err := os.ReadFile(conf + "/service.conf")
+	testutil.Must(t, err)
+	m.write(conf+"/service.conf", strings.Replace(string(written), "aclFile=acl\n", "", 1))
 	m.write(conf+"/meta.conf", "# mine\nmaxConn=77\nstore = embedded\ndata_dir=\\\n  old\nlocalAddress=first\nlogFile=mqtt.log\n"+
 		"listener.a.port=1999\nlistener.a.aclFile="+conf+"/empty\naclFile="+m.conf+"/acl")
 	before := contents(t, conf)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // checkAudience checks that only tokens issued for this broker are accepted. An identity provider
@@ -46,7 +45,7 @@ func (l *loader) checkAudience() {
 // sharedProvider returns the name of the identity provider if the key set at keysURL is known to
 // sign tokens for all of its customers. Otherwise it returns "".
 func sharedProvider(keysURL string) string {
-	base := redact.URL(keysURL)
+	base, _, _ := strings.Cut(keysURL, "?")
 	u, err := url.Parse(base)
 	if err != nil {
 		return ""

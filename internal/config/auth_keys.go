@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // authKeys returns the keys that control who may connect.
@@ -30,7 +29,7 @@ func authKeys() []Key {
 				"as PEM or as a JSON Web Key Set. A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.JWT.KeysURL },
 			"URL of an identity provider's JSON Web Key Set. It is fetched every jwtKeysRefresh, "+
-				"and whenever a token refers to an unknown key. It requires aud, or another claim than iss, in jwtClaims.", secretQuery),
+				"and whenever a token refers to an unknown key. It requires aud, or another claim than iss, in jwtClaims.", secretURL),
 		key(ServiceConf, "jwtKeysRefresh", "5m", durations(time.Second, 24*time.Hour, false),
 			func(c *Config) *time.Duration { return &c.JWT.KeysRefresh },
 			"How often jwtKeysUrl is fetched. Clients whose signing key is no longer in the set are then disconnected."),
@@ -102,7 +101,7 @@ func urls() kind[string] {
 	return kind[string]{
 		allowed: "http://host/path or https://host/path, without credentials",
 		parse: func(s string) (string, error) {
-			base := redact.URL(s)
+			base, _, _ := strings.Cut(s, "?")
 			return s, hook.CheckURL(base)
 		},
 		suspect: suspectURL,

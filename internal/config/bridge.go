@@ -43,7 +43,7 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 	return []Key{
 		field(s, "address", "", bridgeAddresses(), func(b *Bridge) *[]bridge.Address { return &b.Addresses },
 			"Addresses of the remote broker that the bridge NAME connects to. An address without a scheme uses TLS if caFile, caPath "+
-				"or certFile is set. See docs/guides/bridges.md.", secretQuery, mustAgreeAs(bridgeHosts)),
+				"or certFile is set. See docs/guides/bridges.md.", secretURL, mustAgreeAs(bridgeHosts)),
 		field(s, "topics", "", bridgeRules(), func(b *Bridge) *string { return &b.topics },
 			"The topics to forward, as rules in mosquitto's format, separated by semicolons: "+
 				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage.",

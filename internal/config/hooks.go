@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // hookKeys returns the keys of the HTTP servers that authenticate and authorize clients.
@@ -42,7 +41,7 @@ func hookKeys() []Key {
 			"Private key of httpCertFile, in unencrypted PEM format."),
 
 		key(ServiceConf, "httpLoginUrl", "", urls(), func(c *Config) *string { return &c.HTTP.Login.URL },
-			"URL of the server that authenticates clients. The query may contain placeholders such as ${username}.", secretQuery),
+			"URL of the server that authenticates clients. The query may contain placeholders such as ${username}.", secretURL),
 		key(ServiceConf, "httpLoginBody", "", bodies(), func(c *Config) **string { return &c.HTTP.Login.Body },
 			bodyDoc+"Default: the preset's body, or JSON with clientid, username and password.", secret),
 		key(ServiceConf, "httpLoginHeaders", "", headers, func(c *Config) *[]string { return &c.HTTP.Login.Headers }, headersDoc, secret),
@@ -56,15 +55,15 @@ func hookKeys() []Key {
 				"This keeps their passwords in memory. 0 means never."),
 		key(ServiceConf, "httpSuperuserUrl", "", urls(), func(c *Config) *string { return &c.HTTP.SuperuserURL },
 			"URL of a server that is asked, after httpLoginUrl, whether the client may use every topic. "+
-				"This works as in EMQX 4, NanoMQ and mosquitto-go-auth.", secretQuery),
+				"This works as in EMQX 4, NanoMQ and mosquitto-go-auth.", secretURL),
 		key(ServiceConf, "httpSuperuserBody", "", bodies(), func(c *Config) **string { return &c.HTTP.SuperuserBody },
 			bodyDoc+"Default: the preset's body, or JSON with clientid and username.", secret),
 		key(ServiceConf, "httpVhostUrl", "", urlsOrOff(), func(c *Config) *string { return &c.HTTP.VhostURL },
-			"RabbitMQ's vhost_path, for httpPreset=rabbitmq. Default: httpLoginUrl with /vhost in place of /user.", secretQuery),
+			"RabbitMQ's vhost_path, for httpPreset=rabbitmq. Default: httpLoginUrl with /vhost in place of /user.", secretURL),
 
 		key(ServiceConf, "httpAclUrl", "", urls(), func(c *Config) *string { return &c.HTTP.ACL.URL },
 			"URL of the server that decides what clients may publish and read. "+
-				"If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretQuery,
+				"If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretURL,
 			mustAgreeAs(presence)),
 		key(ServiceConf, "httpAclBody", "", bodies(), func(c *Config) **string { return &c.HTTP.ACL.Body },
 			bodyDoc+"Default: the preset's body, or JSON with clientid, username, action and topic.", secret),
@@ -77,7 +76,7 @@ func hookKeys() []Key {
 				"including about the subscriptions of connected clients. "+
 				"With 0, every publish is checked, and subscriptions are checked only at SUBSCRIBE and CONNECT."),
 		key(ServiceConf, "httpResourceUrl", "", urlsOrOff(), func(c *Config) *string { return &c.HTTP.ResourceURL },
-			"RabbitMQ's resource_path, for httpPreset=rabbitmq. Default: httpAclUrl with /resource in place of /topic.", secretQuery),
+			"RabbitMQ's resource_path, for httpPreset=rabbitmq. Default: httpAclUrl with /resource in place of /topic.", secretURL),
 	}
 }
 
@@ -171,7 +170,7 @@ func (l *loader) completeRabbitURL(key string, url *string, suffix, from, fromSu
 	if l.isSet(key) || !isRabbit || from == "" {
 		return
 	}
-	base := redact.URL(from)
+	base, _, _ := strings.Cut(from, "?")
 	parent, ok := strings.CutSuffix(base, fromSuffix)
 	if !ok {
 		l.fail("%s: set %s to RabbitMQ's %s_path, or to off", l.withSource("httpPreset"), key, suffix[1:])

@@ -101,9 +101,9 @@ func javaDefault(def string) option { return func(k *Key) { k.JavaDefault = def 
 
 func secret(k *Key) { k.Secret = true }
 
-// secretQuery marks a key whose value is a URL. Its path and its query are masked, because they
+// secretURL marks a key whose value is a URL. Its path and its query are masked, because they
 // may contain a secret.
-func secretQuery(k *Key) { k.Redact = redact.MaskSetting }
+func secretURL(k *Key) { k.Redact = redact.MaskSetting }
 
 // keepSpaces marks a key whose value must not be trimmed, because it has to match a value in
 // another system byte for byte. The Java proxy does not trim values either.

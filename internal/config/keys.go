@@ -428,7 +428,7 @@ func logKeys() []Key {
 			"Minimum level of the messages that are logged.", reloadable),
 		key(ServiceConf, "otlpEndpoint", "", urls(), func(c *Config) *string { return &c.Log.TraceEndpoint },
 			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.",
-			secretQuery),
+			secretURL),
 		key(ServiceConf, "logFormat", LogText, oneOf(LogText, LogJSON), func(c *Config) *string { return &c.Log.Format },
 			"Format of log lines."),
 	}

@@ -79,7 +79,7 @@ func (l *loader) describeMethods(one *Listener) (all []string) {
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:
-			all = append(all, "HTTP server "+redact.URL(c.HTTP.Login.URL))
+			all = append(all, "HTTP server "+redact.Origin(c.HTTP.Login.URL))
 		case auth.LoginSignature:
 			all = append(all, "signature, as user "+c.Auth.Username)
 		case auth.LoginFunction:

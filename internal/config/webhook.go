@@ -35,7 +35,7 @@ func webhookFields(s instance[Webhook]) []Key {
 	filters.suspect = suspectFilters
 	return []Key{
 		field(s, "url", "", urls(), func(w *Webhook) *string { return &w.URL },
-			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretQuery, reloadable,
+			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretURL, reloadable,
 			mustAgreeAs(redact.Origin)),
 		field(s, "topics", "", filters, func(w *Webhook) *[]string { return &w.Filters },
 			"The topics to post. Only QoS 1 and 2 messages survive an outage.", reloadable, mustAgreeAs(unordered(";"))),

@@ -40,9 +40,9 @@ type RestoredList struct {
 func Restore(r *backup.Reader, dir string, replace bool, wall func() time.Time) (replaced string, lists []RestoredList, err error) {
 	r.Lists = StoppedLists()
 	r.CarryOver = func(staging string) (disowned []string, err error) {
-		moveTime := newTimeMover(dir, staging, wall)
+		clocks := withClocks(dir, staging, wall)
 		for _, l := range storedLists() {
-			restored, err := l.carryOver(dir, staging, moveTime)
+			restored, err := l.carryOver(dir, staging, clocks)
 			if err != nil {
 				return nil, fmt.Errorf("keep the current %s: %w", l.name, err)
 			}
@@ -55,7 +55,7 @@ func Restore(r *backup.Reader, dir string, replace bool, wall func() time.Time) 
 }
 
 // carryOver merges whatever can be read of the list in dir into the one in staging.
-func (l storedList) carryOver(dir, staging string, moveTime func(storeTime, wall int64) int64) (RestoredList, error) {
+func (l storedList) carryOver(dir, staging string, list replica.Replaced) (RestoredList, error) {
 	from, to := filepath.Join(dir, l.file), filepath.Join(staging, l.file)
 	restored := RestoredList{File: l.file, Damage: l.format.Check(from)}
 	if _, err := os.Stat(from); restored.Damage == nil && errors.Is(err, fs.ErrNotExist) {
@@ -68,21 +68,26 @@ func (l storedList) carryOver(dir, staging string, moveTime func(storeTime, wall
 	restored.Damage = cmp.Or(restored.Damage, file.Close(), file.Unreadable)
 
 	var err error
-	restored.Carried, err = l.carry(to, replica.Replaced{Path: from, Data: data, IsDamaged: restored.Damage != nil, MoveTime: moveTime})
+	list.Path, list.Data, list.IsDamaged = from, data, restored.Damage != nil
+	restored.Carried, err = l.carry(to, list)
 	return restored, err
 }
 
-// newTimeMover returns a replica.Replaced.MoveTime. The clocks of the two stores differ if the
+// withClocks returns the fields that both lists share. The clocks of the two stores differ if the
 // system clock was set after the backup, or if the backup is too old for its age to count as
 // downtime. An old password would then be valid again, or a ban would end early.
-func newTimeMover(dir, staging string, wall func() time.Time) func(storeTime, wall int64) int64 {
+func withClocks(dir, staging string, wall func() time.Time) (list replica.Replaced) {
 	clocks := sync.OnceValues(func() (replaced, restored *store.Clock) {
 		// The replaced store may be damaged or missing.
 		replaced, _ = local.ClockOfStopped(vfs.Default, dir, wall)
 		restored, _ = local.ClockOfStopped(vfs.Default, staging, wall)
 		return replaced, cmp.Or(restored, store.NewClock(wall, wall))
 	})
-	return func(storeTime, wallTime int64) int64 {
+	list.Now = func() int64 {
+		_, restored := clocks()
+		return restored.Now().UnixMilli()
+	}
+	list.MoveTime = func(storeTime, wallTime int64) int64 {
 		replaced, restored := clocks()
 		end := time.UnixMilli(wallTime)
 		if replaced != nil {
@@ -90,6 +95,7 @@ func newTimeMover(dir, staging string, wall func() time.Time) func(storeTime, wa
 		}
 		return max(restored.FromWall(end), 1) // 0 would mean that there is no store time
 	}
+	return list
 }
 
 // finishRestore prepares a restored store for its first clients. The lists must be open.

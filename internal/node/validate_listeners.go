@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,7 +69,10 @@ func (v *validator) checkACL(key, path string) {
 	hasUsers := slices.ContainsFunc(servedListeners(v.cfg), func(l *config.Listener) bool {
 		return l.ACLFile == path && l.IdentifiesUsers()
 	})
-	if rules.CountUsers() > 0 && !hasUsers {
+	if line := rules.FirstUserDeny(); line != "" && !hasUsers {
+		v.check(key, fmt.Errorf("%s: the line applies to nobody, because no listener that uses the file authenticates its clients: "+
+			"set passwordFile or another authentication method, or move the line before the first user line", line))
+	} else if rules.CountUsers() > 0 && !hasUsers {
 		v.warn(key, "the user sections of %s never apply, because no listener that uses the file authenticates its clients and "+
 			"so all of them are anonymous: set passwordFile or another authentication method", path)
 	}

@@ -79,6 +79,16 @@ func TestValidationReportsEachErrorOnce(t *testing.T) {
 	}
 }
 
+func TestUserDenyNeedsAuthentication(t *testing.T) {
+	conf := confDir(t, config.ServiceConf, "aclFile=acl", "passwords", hashedAlice,
+		"acl", "topic readwrite #\nuser ann\ntopic deny vault/#\n")
+	_, _, err := LoadConfig(config.Options{ConfDir: conf})
+	if err == nil || !strings.Contains(err.Error(), "acl:3: the line applies to nobody") {
+		t.Errorf("without authentication: %v", err)
+	}
+	mustLoad(t, config.Options{ConfDir: conf, Set: []string{"passwordFile=passwords"}})
+}
+
 func TestValidationWarnings(t *testing.T) {
 	conf := confDir(t, config.ServiceConf, "", "passwords", hashedAlice, "empty", "# nobody\n", "short", "s3cret",
 		"broken", "# users\n"+hashedAlice+"bob:plain\n", "acl", "user ann # note\n")

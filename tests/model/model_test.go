@@ -125,7 +125,7 @@ func shortScripts() (paths []string) {
 		crash-after-rebuild delayed-order diagnose-clients disk-errors-end disk-quota edit-keeps-backlog
 		event-will-after-power-loss expired-and-deleted export-after-promotion full-disk-will group-member-denied
 		handler-counts-expired import-pending-retained lenient-copies lenient-full-disk lost-clients-expire
-		memory-short mixed-qos-order
+		member-without-grant memory-short mixed-qos-order replay-by-new-holder restore-keeps-revocations
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
 		programs-standalone programs-storm purge queue-limit-disk repair-keeps-intact-messages
 		replay-across-hole restore-releases-packet-ids rewind-standalone subscribe-during-outage

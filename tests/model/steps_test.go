@@ -167,6 +167,7 @@ func (w *world) dispatch(s step) {
 //	ask [want=STATE]                      get its receipts for the latest messages
 //	catch-up                              subscribe to $SYS/caught-up, if connected
 //	deny [read=LEVELS] [write=LEVELS]     allow everything except these first-level topics
+//	deny ... [groups] [replay]            also take away these grants
 //	ban [purge], unban                    the operator's actions, through the client's node
 //	kick, delete [node=N]                 the same through any node
 //	show [node=N]                         look it up, explain it, and list the clients and nodes

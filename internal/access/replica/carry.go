@@ -9,6 +9,8 @@ type Replaced struct {
 	// MoveTime converts a store time of the replaced directory to one of the restored directory.
 	// wall is the same moment, as the system clock showed it when the entry was written.
 	MoveTime func(storeTime, wall int64) int64
+	// Now returns the store time of the restored directory, which none of its messages exceeds.
+	Now func() int64
 }
 
 // Carried says how a restored list differs from the backup's, because of the replaced one.

@@ -35,7 +35,13 @@ func Carry(path string, from replica.Replaced) (done replica.Carried, err error)
 	}
 
 	for name, e := range merged {
-		countChange(&done, backedUp[name].fields(), e.fields())
+		was, is := backedUp[name].fields(), e.fields()
+		countChange(&done, was, is)
+		// All messages in the backup precede a later holder, whatever the two clocks say.
+		if is.recreated.store != 0 && is.recreated != was.recreated {
+			is.recreated.store = from.Now()
+			merged[name] = is.encode()
+		}
 	}
 	slices.Sort(done.Disowned)
 	return done, Format().Rewrite(path, func(yield func(string) bool) {

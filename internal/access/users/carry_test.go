@@ -59,3 +59,20 @@ func TestCarry(t *testing.T) {
 		}
 	}
 }
+
+func TestCarryHidesTheBackupFromALaterHolder(t *testing.T) {
+	const now = 500
+	earlier := fields{name: "earlier", revoked: 1, version: 2, hash: "h", recreated: instant{2, 100}}.encode() + "\n"
+	later := fields{name: "later", revoked: 1, version: 2, hash: "h", recreated: instant{2, 100}}.encode() + "\n"
+	n := newNode(t)
+	testutil.Must(t, os.WriteFile(n.options.Path, []byte(earlier), 0o600))
+	_, err := Carry(n.options.Path, replica.Replaced{Data: []byte(earlier + later), Now: func() int64 { return now }})
+	testutil.Must(t, err)
+
+	n.restart()
+	for name, want := range map[string]int64{"earlier": 100, "later": now} {
+		if got := n.Get(name).fields().recreated.store; got != want {
+			t.Errorf("%s has held its name since %d, want %d", name, got, want)
+		}
+	}
+}

@@ -13,13 +13,6 @@ import (
 // Mask is displayed in place of a secret.
 const Mask = "********"
 
-// URL returns rawURL without its query. It does not parse the URL, because a hook's URL may contain
-// placeholders that make it invalid.
-func URL(rawURL string) string {
-	base, _, _ := strings.Cut(rawURL, "?")
-	return base
-}
-
 // Origin returns the scheme and the host of a URL in lowercase, or "" if the URL is invalid. Nodes
 // of different releases compare the result, so its format must not change.
 func Origin(rawURL string) string {

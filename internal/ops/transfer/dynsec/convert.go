@@ -50,6 +50,9 @@ func Convert(text []byte) (*Result, error) {
 			seen[u.Username] = true
 			c.writeUser(u)
 		}
+		if c.acl.Len() > maxACLBytes {
+			return nil, fmt.Errorf("%w: the ACL file would have more than the %d MiB that a broker loads", ErrTooLarge, maxACLBytes>>20)
+		}
 	}
 	c.reportUndefinedRoles()
 	c.result.Passwords, c.result.ACL = c.passwords.Bytes(), c.acl.Bytes()

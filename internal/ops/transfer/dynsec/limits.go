@@ -17,6 +17,9 @@ const (
 	// maxEntries limits the elements of all lists together, because an element of three bytes can
 	// take more than a hundred in memory.
 	maxEntries = 1_000_000
+	// maxACLBytes is the size of the largest ACL file that a broker loads. The file repeats a
+	// role's rules for each of its users, so it can be much larger than the input.
+	maxACLBytes = 64 << 20
 )
 
 // ErrTooLarge is wrapped by the error for a file that exceeds a limit.

@@ -2,6 +2,7 @@ package dynsec
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -15,6 +16,19 @@ func TestEntriesAreLimited(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Convert(list(maxEntries + 1)); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestACLFileIsLimited(t *testing.T) {
+	const topicBytes = 60_000
+	var clients []string
+	for i := range maxACLBytes/topicBytes + 1 {
+		clients = append(clients, fmt.Sprintf(`{"username":"u%d","roles":[{"rolename":"r"}]}`, i))
+	}
+	text := fmt.Sprintf(`{"clients":[%s],"roles":[{"rolename":"r","acls":[{"acltype":"publishClientSend","topic":%q,"allow":true}]}]}`,
+		strings.Join(clients, ","), strings.Repeat("a", topicBytes))
+	if _, err := Convert([]byte(text)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v", err)
 	}
 }
