@@ -127,7 +127,7 @@ func (c *Client) connected(addr string, link Link) *conn {
 // returns a nil connection.
 func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn, int32) {
 	p.queuedAt, p.code = time.Now(), cmd.code
-	p.isQuiet = cmd.hasTopic(c.opts.QuietTopic)
+	p.isQuiet = cmd.isQuiet || cmd.hasTopic(c.opts.QuietTopic)
 	if !p.deadline.After(p.queuedAt) {
 		p.fail(notSent(addr, context.DeadlineExceeded))
 		return nil, 0

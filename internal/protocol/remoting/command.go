@@ -19,6 +19,8 @@ type command struct {
 	fields [maxFields]field
 	n      int // number of fields in use
 	body   []byte
+
+	isQuiet bool // a refusal is expected, and is not passed to Options.Refused
 }
 
 // str adds a string field. An empty string is omitted, because brokers since 4.9.4 decode it as

@@ -30,6 +30,7 @@ type QueueData struct {
 	ReadQueues  int32
 	WriteQueues int32
 	Perm        int32 // PermRead | PermWrite
+	SysFlag     int32 // see TopicConfig.SysFlag
 }
 
 // Bits of QueueData.Perm and TopicConfig.Perm (class PermName).
@@ -100,6 +101,7 @@ func decodeRoute(body []byte) (Route, error) {
 			Read   int32  `json:"readQueueNums"`
 			Write  int32  `json:"writeQueueNums"`
 			Perm   int32  `json:"perm"`
+			Flag   int32  `json:"topicSysFlag"`
 		} `json:"queueDatas"`
 		Mapping map[string]json.RawMessage `json:"topicQueueMappingByBroker"`
 	}
@@ -111,7 +113,7 @@ func decodeRoute(body []byte) (Route, error) {
 		r.Brokers = append(r.Brokers, b.broker())
 	}
 	for _, q := range j.Queues {
-		r.Queues = append(r.Queues, QueueData{Broker: q.Broker, ReadQueues: q.Read, WriteQueues: q.Write, Perm: q.Perm})
+		r.Queues = append(r.Queues, QueueData{Broker: q.Broker, ReadQueues: q.Read, WriteQueues: q.Write, Perm: q.Perm, SysFlag: q.Flag})
 	}
 	return r, nil
 }

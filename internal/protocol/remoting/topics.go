@@ -21,7 +21,13 @@ type TopicConfig struct {
 	// If it is empty, CreateTopic leaves those of an existing topic as they are.
 	Attributes string
 	Ordered    bool // the flag "order", which is older than the type FIFO
+	// SysFlag holds the bits of class TopicSysFlag, and SysFlagMQTT. Routes repeat it.
+	SysFlag int32
 }
+
+// SysFlagMQTT marks a topic that belongs to MQTT. RocketMQ uses only the two lowest bits of
+// topicSysFlag, and keeps the others until the topic is updated or deleted.
+const SysFlagMQTT int32 = 1 << 24
 
 // topicConfigJSON is the wire format of class TopicConfig.
 type topicConfigJSON struct {
@@ -30,6 +36,7 @@ type topicConfigJSON struct {
 	Write int32  `json:"writeQueueNums"`
 	Perm  int32  `json:"perm"`
 	Order bool   `json:"order"`
+	Flag  int32  `json:"topicSysFlag"`
 
 	Attributes map[string]string `json:"attributes"` // since 5.0
 }
@@ -41,7 +48,7 @@ func (j topicConfigJSON) config() TopicConfig {
 	}
 	slices.Sort(attributes)
 	return TopicConfig{
-		Topic: j.Topic, ReadQueues: j.Read, WriteQueues: j.Write, Perm: j.Perm,
+		Topic: j.Topic, ReadQueues: j.Read, WriteQueues: j.Write, Perm: j.Perm, SysFlag: j.Flag,
 		MessageType: j.Attributes["message.type"], Attributes: strings.Join(attributes, ","), Ordered: j.Order,
 	}
 }
@@ -53,14 +60,44 @@ func (c *Client) CreateTopic(ctx context.Context, addr string, t TopicConfig) er
 	if t.Perm == 0 {
 		t.Perm = PermRead | PermWrite
 	}
-	cmd := command{code: codeCreateTopic}
+	return c.putTopic(ctx, addr, t, false)
+}
+
+// AddSysFlag sets a bit in the SysFlag of a topic on a broker, and leaves its other settings as
+// they are. That takes the right to create the topic. Options.Refused is not told of a refusal.
+func (c *Client) AddSysFlag(ctx context.Context, addr, topic string, flag int32) error {
+	t, err := c.TopicConfig(ctx, addr, topic)
+	if err != nil || t.SysFlag&flag == flag {
+		return err
+	}
+	t.Topic = topic   // without the namespace
+	t.Attributes = "" // A broker refuses an update that repeats an immutable attribute.
+	t.SysFlag |= flag
+	return c.putTopic(ctx, addr, t, true)
+}
+
+// DeniesNewTopics reports whether a broker's access control keeps the account from creating topics
+// of any name. It asks for a topic with an invalid name, which a broker rejects only after it has
+// checked the account's rights. A refusal is not passed to Options.Refused.
+func (c *Client) DeniesNewTopics(ctx context.Context, addr string) bool {
+	err := c.putTopic(ctx, addr, TopicConfig{Topic: "rocketmqtt?probe", ReadQueues: 1, WriteQueues: 1, Perm: PermRead}, true)
+	refused, answered := errors.AsType[*ResponseError](err)
+	if !answered {
+		return false
+	}
+	denied, _ := refused.Denied()
+	return denied.Permission != ""
+}
+
+func (c *Client) putTopic(ctx context.Context, addr string, t TopicConfig, isQuiet bool) error {
+	cmd := command{code: codeCreateTopic, isQuiet: isQuiet}
 	cmd.str("topic", t.Topic)
 	cmd.str("defaultTopic", "TBW102") // required, but ignored by the broker
 	cmd.num("readQueueNums", int64(t.ReadQueues))
 	cmd.num("writeQueueNums", int64(t.WriteQueues))
 	cmd.num("perm", int64(t.Perm))
 	cmd.str("topicFilterType", "SINGLE_TAG")
-	cmd.num("topicSysFlag", 0)
+	cmd.num("topicSysFlag", int64(t.SysFlag))
 	cmd.boolean("order", t.Ordered)
 	cmd.str("attributes", t.Attributes)
 	_, err := c.invoke(ctx, addr, &cmd)

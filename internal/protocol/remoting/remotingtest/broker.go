@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -27,6 +28,7 @@ type Broker struct {
 	replies   []func()                               // replies to write after releasing mu
 	addr      string                                 // the broker's address in routes
 	topics    map[string]int                         // number of queues by topic
+	sysFlags  map[string]int                         // topicSysFlag by topic
 	queues    map[string][][]byte                    // messages by topic and queue
 	offsets   map[string]int64                       // by group, topic and queue
 	kv        map[string]map[string]string           // by namespace
@@ -47,11 +49,19 @@ func (b *Broker) At(addr string) {
 	b.addr = addr
 }
 
-// AddTopic creates a topic.
+// AddTopic creates or updates a topic, as mqadmin does.
 func (b *Broker) AddTopic(topic string, queues int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	put(&b.topics, topic, queues)
+	delete(b.sysFlags, topic)
+}
+
+// DeleteTopic deletes a topic, but not its messages.
+func (b *Broker) DeleteTopic(topic string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.topics, topic)
 }
 
 // Queue returns the messages that were sent to a queue.
@@ -110,9 +120,7 @@ func (b *Broker) dispatch(r *Request) {
 		put(&b.offsets, f["consumerGroup"]+"\x00"+queueKey(f["topic"], f["queueId"]), n)
 		b.reply(r, 0, "", nil, nil)
 	case 17:
-		n, _ := strconv.Atoi(f["readQueueNums"])
-		put(&b.topics, f["topic"], n)
-		b.reply(r, 0, "", nil, nil)
+		b.createTopic(r)
 	case 29, 31:
 		b.reply(r, 0, "", map[string]string{"offset": "0"}, nil)
 	case 30:
@@ -290,6 +298,19 @@ func (b *Broker) keyValue(r *Request) {
 	}
 }
 
+func (b *Broker) createTopic(r *Request) {
+	name := r.Fields["topic"]
+	if strings.Contains(name, "?") {
+		b.reply(r, 1, "The specified topic contains illegal characters", nil, nil)
+		return
+	}
+	queues, _ := strconv.Atoi(r.Fields["readQueueNums"])
+	flag, _ := strconv.Atoi(r.Fields["topicSysFlag"])
+	put(&b.topics, name, queues)
+	put(&b.sysFlags, name, flag)
+	b.reply(r, 0, "", nil, nil)
+}
+
 func (b *Broker) topic(r *Request) {
 	name := r.Fields["topic"]
 	queues, ok := b.topics[name]
@@ -306,30 +327,32 @@ func (b *Broker) topic(r *Request) {
 	case r.Code == 21:
 		table := make(map[string]any)
 		for t, n := range b.topics {
-			table[t] = config(t, n)
+			table[t] = b.config(t, n)
 		}
 		b.replyJSON(r, map[string]any{"topicConfigTable": table})
 	case !ok:
 		b.reply(r, 17, "No topic route info in name server for the topic: "+name, nil, nil)
 	case r.Code == 351:
-		b.replyJSON(r, config(name, queues))
+		b.replyJSON(r, b.config(name, queues))
 	default:
-		b.reply(r, 0, "", nil, b.route(queues))
+		b.reply(r, 0, "", nil, b.route(queues, b.sysFlags[name]))
 	}
 }
 
-func config(topic string, queues int) map[string]any {
-	return map[string]any{"topicName": topic, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6}
+func (b *Broker) config(topic string, queues int) map[string]any {
+	return map[string]any{
+		"topicName": topic, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6, "topicSysFlag": b.sysFlags[topic],
+	}
 }
 
-func (b *Broker) route(queues int) []byte {
+func (b *Broker) route(queues, sysFlag int) []byte {
 	id := `"0"`
 	if b.Old {
 		id = "0"
 	}
 	return fmt.Appendf(nil, `{"brokerDatas":[{"brokerAddrs":{%s:%q},"brokerName":%q,"cluster":"DefaultCluster"}],"filterServerTable":{},`+
-		`"queueDatas":[{"brokerName":%q,"perm":6,"readQueueNums":%d,"topicSysFlag":0,"writeQueueNums":%d}]}`,
-		id, b.addr, b.name(), b.name(), queues, queues)
+		`"queueDatas":[{"brokerName":%q,"perm":6,"readQueueNums":%d,"topicSysFlag":%d,"writeQueueNums":%d}]}`,
+		id, b.addr, b.name(), b.name(), queues, sysFlag, queues)
 }
 
 func (b *Broker) replyJSON(r *Request, v any) {
