@@ -319,10 +319,11 @@ func rocketmqKeys() []Key {
 func clusterKeys() []Key {
 	return []Key{
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
-			"First-level topics that the node creates in RocketMQ and consumes from startup, before it accepts clients. "+
-				"The list is optional, because other topics are consumed as soon as a client subscribes to them. "+
+			"First-level topics that clients may use although an application or an operator has created them in RocketMQ. "+
+				"Other existing topics are refused, unless a node has created them or ALL_FIRST_TOPICS lists them. "+
+				"The node creates the listed topics if they are missing, and consumes them before it accepts clients. "+
 				"The embedded store always covers every topic. The lists of the nodes may differ if p2p is false.",
-			mustAgreeAs(unordered(",")), comparedIf(hasP2P)),
+			mustAgreeAs(unordered(",")), comparedIf(hasP2P), reloadable),
 		key(ServiceConf, "percentFirstTopics", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.PercentFirstTopics },
 			"Give first-level topics that contain %, such as inst1%shop in the namespace inst1, their own RocketMQ topics, "+
 				"as the Java proxy does. If false, their messages go to defaultTopic. "+
@@ -400,7 +401,8 @@ func metaKeys() []Key {
 	return []Key{
 		key(ServiceConf, "enableMetaModule", "true", bools(), func(c *Config) *bool { return &c.Meta.Enabled },
 			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in "+
-				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read.",
+				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, "+
+				"and the listed topics are consumed only while they have subscribers.",
 			mustAgree),
 		key(ServiceConf, "willGrace", "10s", durations(0, MaxWillGrace, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
 			"Grace period in which the clients of a stopped node can reconnect before their wills are published. "+

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/channel"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -86,10 +87,12 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	if client.IsProxied() {
 		found = append(found, cluster.ExamineProxy(ctx, client, need)...)
 		found = append(found, channel.Examine(ctx, client, need)...)
+		found = append(found, examineFirstTopics(ctx, &cfg, client)...)
 	} else if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
 		found = append(found, cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))...)
 		found = append(found, cluster.ExamineGroup(ctx, client, need)...)
 		found = append(found, channel.Examine(ctx, client, need)...)
+		found = append(found, examineFirstTopics(ctx, &cfg, client)...)
 	}
 	for i, f := range found {
 		if f.Cause != nil {
@@ -103,14 +106,23 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	return found
 }
 
-// ExamineRetention reports the brokers on which sessions can outlive their messages.
+// ExamineRetention reports the brokers on which sessions can outlive their messages, and whether
+// clients can get a RocketMQ topic at all.
 func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 	client, err := node.NewClient(cfg, health.NewTracker(nil), nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
-	return cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))
+	found := cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))
+	return append(found, examineFirstTopics(ctx, cfg, client)...)
+}
+
+func examineFirstTopics(ctx context.Context, cfg *config.Config, client *remoting.Client) []Finding {
+	if !node.LacksFirstTopics(ctx, cfg, client) {
+		return nil
+	}
+	return []Finding{{Key: "no-first-topics", Level: cluster.LevelWarning, Text: node.NoFirstTopicsText, Hint: node.NoFirstTopicsHint}}
 }
 
 // lastCause returns the end of an error's text, such as "connection refused". The rest is

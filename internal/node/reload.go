@@ -151,6 +151,7 @@ func (n *Node) reload(next *config.Config) {
 		args = append(args, "renewed", renewed)
 	}
 	n.restrictAccess(next)
+	n.reloadFirstTopics(next)
 	if changed := n.reloadBridges(next); changed != "" {
 		args = append(args, "bridges", changed)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -122,7 +121,34 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 	}
 	n.store = n.rocketmq
 	n.users.Join(n.rocketmq.Users())
+	if LacksFirstTopics(ctx, n.cfg, n.client) {
+		n.log.Warn(NoFirstTopicsText, "key", "staticFirstTopics", "hint", NoFirstTopicsHint)
+	}
 	return nil
+}
+
+// The result of LacksFirstTopics, for operators.
+const (
+	NoFirstTopicsText = "no first-level topic is listed, and this node cannot create new ones"
+	NoFirstTopicsHint = "create the devices' topics in RocketMQ and add them to staticFirstTopics; " +
+		"until then, unlisted topics that exist are refused, and the others share defaultTopic"
+)
+
+// LacksFirstTopics reports whether a node with this configuration has no listed first-level topic,
+// and cannot create one in RocketMQ.
+func LacksFirstTopics(ctx context.Context, c *config.Config, client *remoting.Client) bool {
+	o := rocketmqSettings(c)
+	return o.LacksFirstTopics(ctx, client)
+}
+
+// reloadFirstTopics applies a changed staticFirstTopics.
+func (n *Node) reloadFirstTopics(next *config.Config) {
+	if n.rocketmq == nil {
+		return
+	}
+	if err := n.rocketmq.SetStaticFirstTopics(next.RocketMQ.StaticFirstTopics); err != nil {
+		n.log.Warn("ignoring some topics listed in staticFirstTopics", "err", err)
+	}
 }
 
 // noteStep records what a store that is being opened does next. It also opens the API socket, so
@@ -244,13 +270,12 @@ func RocketMQResources(c *config.Config) cluster.Resources {
 
 // rocketmqSettings returns the options that follow from the configuration alone.
 func rocketmqSettings(c *config.Config) rocketmq.Options {
-	var listed func(first string) bool
 	var retained *retain.Limits
 	// Removing a session ends the grace of its will. A node without wills need not have the other
 	// nodes' willGrace, so it assumes the longest.
 	willGrace := config.MaxWillGrace
 	if c.Meta.Enabled {
-		listed, willGrace = router.MayPublish, c.Meta.WillGrace
+		willGrace = c.Meta.WillGrace
 		retained = &retain.Limits{
 			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, IsolateUsers: c.Quotas.IsolateUsers,
 			KeepFor: max(config.NegativeIfNever(c.Meta.RetainFor), 0),
@@ -286,7 +311,8 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 		MaxRecentBytes:    c.RocketMQ.MaxRecentBytes,
 		MaxIndexBytes:     maxIndexBytes(c),
 		Java: java.Settings{
-			Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLMQs: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed,
+			Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLMQs: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic,
+			ConsumeListed: c.Meta.Enabled,
 		},
 		Address: hostAddress(c.LocalIP()),
 	}

@@ -161,7 +161,7 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 // beginSession claims the client ID, starts or resumes the session, and sends CONNACK. A non-nil
 // result refuses the CONNECT.
 func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
-	if fault := c.checkWillSize(p); fault != nil {
+	if fault := c.checkWillStorable(p); fault != nil {
 		return fault
 	}
 	other := c.findPredecessor()

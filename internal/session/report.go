@@ -172,6 +172,8 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "there are too many delayed messages", "raise maxDelayedMessages or maxDelayedBytes")
 	case errors.Is(err, store.ErrQuota):
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
+	case store.IsForeignTopic(err):
+		return say(mqtt.NotAuthorized, "the first-level topic does not belong to MQTT", store.ForeignTopicHint)
 	case errors.Is(err, store.ErrTopic):
 		return say(mqtt.TopicNameInvalid, "the store cannot create a queue for the topic", "")
 	case errors.Is(err, store.ErrBehind):

@@ -172,7 +172,10 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 		}
 		return mqtt.TopicFilterInvalid
 	}
-	start, err = c.findHistory(s, c.migrateSubscription(s, start))
+	err = store.CheckTopic(c.m.opts.Store, s.Filter) // after Watch, which has looked the topic up
+	if err == nil {
+		start, err = c.findHistory(s, c.migrateSubscription(s, start))
+	}
 	if err != nil {
 		c.m.opts.Store.Unwatch(s.Filter)
 		return c.storeCode(err, msgSubscriptionRefused)

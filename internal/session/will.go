@@ -54,9 +54,9 @@ func (c *Client) admitWill(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-// checkWillSize refuses a will that the store could not publish, while the client can still learn
-// of that. It follows authentication, because the user name is a part of the message.
-func (c *Client) checkWillSize(p *mqtt.Connect) *mqtt.Error {
+// checkWillStorable refuses a will that the store could not publish, while the client can still
+// learn of that. It follows authentication, because the user name is a part of the message.
+func (c *Client) checkWillStorable(p *mqtt.Connect) *mqtt.Error {
 	checker, ok := c.m.opts.Store.(store.WillChecker)
 	if !ok || !p.HasWill {
 		return nil

@@ -214,7 +214,8 @@ type Intent struct {
 
 // WillChecker is implemented by the stores that can hold a will which they cannot publish.
 type WillChecker interface {
-	// CheckWill returns ErrTooLarge if Append would refuse m for its size. It does not block.
+	// CheckWill returns ErrTooLarge if Append would refuse m for its size, or else the result of
+	// CheckTopic.
 	CheckWill(m *Message) error
 }
 

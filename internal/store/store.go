@@ -44,7 +44,7 @@ var (
 	// ErrNoTurn accompanies the error of a CONNECT that has run out of time behind other work.
 	ErrNoTurn = errors.New("other work came first")
 	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
-	// create one.
+	// create one, or may not use the one that exists.
 	ErrTopic = errors.New("store: topic refused")
 
 	// ErrPending means that Read is waiting for the topic index. See Query.Ready, and also

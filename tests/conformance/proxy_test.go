@@ -10,5 +10,5 @@ import (
 
 func TestThroughProxy(t *testing.T) {
 	h := rocketmqtest.StartHosted(t)
-	runOnRocketMQ(t, h.Cluster, append(h.Settings(), "systemTopicPrefix="+h.Provision(t, "conf"))...)
+	runOnRocketMQ(t, h.Cluster, append(h.Settings(), "systemTopicPrefix="+h.Provision(t, "conf"), "staticFirstTopics=conf")...)
 }

@@ -79,7 +79,16 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 		return append(as(name, secret), "enableMetaModule=true")
 	}
 	sub := []string{"Sub"}
-	expectNotReady(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings(), "right=Create")
+	noCreate := nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings()
+	expectNotReady(t, path, noCreate, "right=Create")
+	args := []string{"check", "--summary"}
+	for _, s := range noCreate {
+		args = append(args, "--set", s)
+	}
+	testutil.Eventually(t, "check warns", func() bool { // Its timeout is short.
+		out, _ := exec.CommandContext(t.Context(), path, args...).CombinedOutput()
+		return strings.Contains(string(out), "no first-level topic is listed")
+	})
 	expectNotReady(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
 
 	// Make it look as if Java proxies once ran here, so that the node also queries the brokers

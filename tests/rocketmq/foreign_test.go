@@ -24,19 +24,29 @@ import (
 func TestForeign(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
-	checkForeign(t, c, node(t, c))
+	createApplicationTopic(t, c, foreignTopic, 4)
+	checkForeign(t, c, node(t, c, "staticFirstTopics="+foreignTopic))
+}
+
+const foreignTopic = "orders"
+
+// createApplicationTopic creates a topic on the first broker, as mqadmin does.
+func createApplicationTopic(t *testing.T, c *rocketmqtest.Cluster, topic string, queues int32) {
+	t.Helper()
+	rmq := admin(t, c)
+	config := remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues}
+	testutil.Must(t, rmq.CreateTopic(t.Context(), c.Broker(0).Addr, config))
+	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 }
 
 // checkForeign checks that a plain RocketMQ producer can send to the clients of the given node, and
-// that a RocketMQ consumer can read the messages that those clients publish.
+// that a RocketMQ consumer can read the messages that those clients publish. The node must list
+// foreignTopic.
 func checkForeign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	t.Helper()
-	const topic = "orders"
+	const topic = foreignTopic
 	rmq := admin(t, c)
 	addr := c.Broker(0).Addr
-	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
-		remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "foreign", &box)

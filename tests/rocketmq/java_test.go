@@ -174,10 +174,8 @@ func manyFilters() []string {
 // RocketMQ applications use to reach clients of Java proxies, and the one that Java proxies write.
 func (s *lmqSite) checkJavaFormats() {
 	t := s.t
-	n := s.node()
-	testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr,
-		remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-	testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), "rmq"); return err == nil })
+	createApplicationTopic(t, s.c, "rmq", 4)
+	n := s.node("staticFirstTopics=rmq")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "rmq", &box)
 	testutil.Must(t, client.Subscribe(2, "rmq/#"))

@@ -4,6 +4,8 @@ package rocketmq
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,9 +46,9 @@ func TestStaticTopicsExistAtStartup(t *testing.T) {
 	}
 }
 
-// A device on node B subscribes under a first-level topic that does not exist. An application then
+// A device on node B subscribes under a first-level topic that does not exist. Another cell then
 // creates the topic and sends at once. A subscriber to # on node A receives that message.
-func TestFirstMessageOfAnApplicationsTopic(t *testing.T) {
+func TestFirstMessageOfAnotherCellsTopic(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b, rmq := node(t, c), node(t, c), admin(t, c)
@@ -61,7 +63,7 @@ func TestFirstMessageOfAnApplicationsTopic(t *testing.T) {
 		}
 		late := mqtttest.ConnectAsync(t, a.TCP, variant+"-late", &mqtttest.Inbox{})
 		testutil.Must(t, rmq.CreateTopic(t.Context(), c.Broker(0).Addr,
-			remoting.TopicConfig{Topic: first, ReadQueues: 1, WriteQueues: 1, Perm: remoting.PermRead | remoting.PermWrite}))
+			remoting.TopicConfig{Topic: first, ReadQueues: 1, WriteQueues: 1, SysFlag: remoting.SysFlagMQTT}))
 		produced{body: variant, props: "mqttTopic\x01" + first + "/z\x02"}.send(t, rmq, c.Broker(0).Addr, first, 0)
 		sent := time.Now()
 		if variant == "raced" { // Node A finds the topic before node B has registered it.
@@ -88,23 +90,22 @@ func hasMessage(t *testing.T, rmq *remoting.Client, addr, topic string) bool {
 func TestTypedTopics(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
-	n, rmq := node(t, c), admin(t, c)
-	var box mqtttest.Inbox
-	device := mqtttest.ConnectAsync(t, n.TCP, "typed", &box)
-	create := func(first, kind string) {
+	rmq, published := admin(t, c), unusedTopic(c, "published")
+	types := map[string]string{unusedTopic(c, "FIFO"): "FIFO", unusedTopic(c, "DELAY"): "DELAY", published: "FIFO"}
+	for first, kind := range types {
 		testutil.Must(t, c.Broker(0).CreateTypedTopic(first, kind))
 		testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), first); return err == nil })
 	}
+	n := node(t, c, "staticFirstTopics="+strings.Join(slices.Collect(maps.Keys(types)), ","))
+	var box mqtttest.Inbox
+	device := mqtttest.ConnectAsync(t, n.TCP, "typed", &box)
 	for kind, props := range map[string]string{"FIFO": "__SHARDINGKEY\x01group\x02", "DELAY": "DELAY\x011\x02"} {
 		first := unusedTopic(c, kind)
-		create(first, kind)
 		testutil.Must(t, device.Subscribe(1, first))
 		produced{body: kind, props: props}.send(t, rmq, c.Broker(0).Addr, first, 0)
 		_, err := box.Await(kind)
 		testutil.Must(t, err)
 	}
-	published := unusedTopic(c, "published")
-	create(published, "FIFO")
 	testutil.Must(t, device.Publish(published+"/a", "normal", 1))
 	const warning = "is not configured for normal messages"
 	testutil.Eventually(t, "the node warns", func() bool { return strings.Contains(n.Log(), warning) })

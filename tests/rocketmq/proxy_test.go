@@ -14,7 +14,7 @@ import (
 
 var requiredTopics = []string{"MQTT_SYS_TOPIC", "MQTT_SYS_SESSION", "MQTT_SYS_RETAINED", "MQTT_DEFAULT"}
 
-// Topics that the account may not use and static topics fall back to the default topic.
+// Topics that the account may not use and listed static topics fall back to the default topic.
 func TestTopicsBehindProxy(t *testing.T) {
 	h := rocketmqtest.StartHosted(t)
 	for _, topic := range requiredTopics {
@@ -26,7 +26,7 @@ func TestTopicsBehindProxy(t *testing.T) {
 	testutil.Must(t, h.CreateAccount(h.Account, map[string][]string{
 		"Topic:MQTT_*": use, "Topic:static": use, "Group:*": {"Sub"},
 	}))
-	n := node(t, h.Cluster, append(h.Settings(), "rocketmqNamespace=", "rocketmqGroup=")...)
+	n := node(t, h.Cluster, append(h.Settings(), "rocketmqNamespace=", "rocketmqGroup=", "staticFirstTopics=static")...)
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "limited", &box)
 	for _, first := range []string{"denied", "static"} {

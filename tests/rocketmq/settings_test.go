@@ -22,7 +22,7 @@ func TestSettings(t *testing.T) {
 	both := node(t, c, "queueFailover=3s")
 	awaitLog(t, both, "using several RocketMQ clusters as one")
 	t.Run("permissions", func(t *testing.T) { revokeWritePermission(t, c, both) })
-	t.Run("static topic", func(t *testing.T) { staticTopic(t, c, both) })
+	t.Run("static topic", func(t *testing.T) { staticTopic(t, c) })
 }
 
 // awaitLog waits for a line in a node's log.
@@ -109,9 +109,12 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 }
 
 // staticTopic creates one of RocketMQ's static topics, which have logical queues. The node logs
-// that such topics are unsupported, and stores the messages in the default topic instead.
-func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
+// that such topics are unsupported. If the topic is listed, it stores the messages in the default
+// topic instead.
+func staticTopic(t *testing.T, c *rocketmqtest.Cluster) {
 	testutil.Must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
+	expectClosed(t, node(t, c), "static")
+	n := node(t, c, "staticFirstTopics=static")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "static", &box)
 	testutil.Must(t, client.Subscribe(1, "static/#"))

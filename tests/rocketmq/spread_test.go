@@ -20,7 +20,7 @@ func (s *site) checkSpread() {
 	const topic, queues = "spread", 8
 	rmq, addr, n := admin(t, s.c), s.c.Broker(0).Addr, testutil.Scale(t, 2000)
 	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
-		remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite}))
+		remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues, SysFlag: remoting.SysFlagMQTT}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
 	var there, offline, moves, group mqtttest.Inbox

@@ -28,12 +28,14 @@ func TestVersions(t *testing.T) {
 	for _, v := range rocketmqtest.Versions() {
 		t.Run(v, func(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{Version: v, SyncFlush: true})
-			o := nodeOptions(c, fmt.Sprint("maxFirstTopics=", maxFirstTopics), "queueFailover=60s")
+			createApplicationTopic(t, c, foreignTopic, 4)
+			o := nodeOptions(c, fmt.Sprint("maxFirstTopics=", maxFirstTopics), "queueFailover=60s", "staticFirstTopics="+foreignTopic)
 			// While the broker's disk is full, no node can write heartbeats, and the first node to
 			// recover declares the others dead.
 			o.AllowErrors = v == rocketmqtest.V497
 			s := &site{t: t, c: c, a: broker.Start(t, o), b: broker.Start(t, o)}
 			s.checkLateTopic()
+			checkOwnership(t, c, s.a)
 			s.checkAcrossNodes()
 			s.checkPersistent()
 			s.checkHistory()

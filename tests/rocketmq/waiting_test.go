@@ -27,7 +27,7 @@ func TestWaitingMessages(t *testing.T) {
 	})
 	rmq := admin(t, c)
 	permit := func(perm int32) {
-		config := remoting.TopicConfig{Topic: "unreadable", ReadQueues: 1, WriteQueues: 1, Perm: perm}
+		config := remoting.TopicConfig{Topic: "unreadable", ReadQueues: 1, WriteQueues: 1, Perm: perm, SysFlag: remoting.SysFlagMQTT}
 		testutil.Must(t, rmq.CreateTopic(t.Context(), c.Broker(0).Addr, config))
 	}
 	says := func(path, text string) {

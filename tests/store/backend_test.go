@@ -119,9 +119,10 @@ func newBackend(t *testing.T, clock *storetest.Clock, o remoting.Options, prefix
 		Prefix: registry.Prefix(prefix), Timers: sessionlog.Timers{FenceAfter: 5 * time.Minute},
 		Retained: &retain.Limits{}, DefaultTopic: "MQTT_DEFAULT", TopicQueues: queues,
 	}
-	fenceAfter := fenceAfterDirect
+	first, fenceAfter := "conformance"+strings.TrimPrefix(prefix, "MQTT_SYS"), fenceAfterDirect
 	if strings.HasSuffix(addr, "@proxy") {
 		fenceAfter = fenceAfterProxied
+		options.StaticFirstTopics = []string{first} // It is created by hand.
 	}
 
 	var running *node
@@ -135,7 +136,7 @@ func newBackend(t *testing.T, clock *storetest.Clock, o remoting.Options, prefix
 			fenceOthers(t, o, options, fenceAfter)
 		},
 		Spread:       func(t *testing.T, topic string, payloads []string) { spread(t, running.client, addr, topic, payloads) },
-		Prefix:       "conformance" + strings.TrimPrefix(prefix, "MQTT_SYS"),
+		Prefix:       first,
 		TooLarge:     4 << 20,
 		LongestTopic: 20_000,
 		ManyQueues:   true,

@@ -61,7 +61,7 @@ func Start(dir string, sync, measuring bool) (*Cluster, error) {
 	return c, nil
 }
 
-// CreateTopics creates topics with Queues queues each.
+// CreateTopics creates topics with Queues queues each, and marks them as a node would.
 func (c *Cluster) CreateTopics(topics ...string) error {
 	client, err := c.client()
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *Cluster) CreateTopics(topics ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	for _, topic := range topics {
-		config := remoting.TopicConfig{Topic: topic, ReadQueues: Queues, WriteQueues: Queues}
+		config := remoting.TopicConfig{Topic: topic, ReadQueues: Queues, WriteQueues: Queues, SysFlag: remoting.SysFlagMQTT}
 		if err := client.CreateTopic(ctx, c.addr, config); err != nil {
 			return err
 		}

@@ -132,6 +132,15 @@ var (
 		// Every request fails, including the periodic ones.
 		TTL: 30 * time.Second,
 	})
+	RocketMQTopicRefused = RocketMQ.declare(Kind{
+		Name: "RocketMQTopicRefused",
+		Hint: "if the topic that the log names is meant for devices, add it to staticFirstTopics on all nodes and reload them; " +
+			"subscriptions and their backlogs are kept until then",
+		Warning:  "a client has named a RocketMQ topic that does not belong to MQTT",
+		Resolved: "the RocketMQ topic is no longer being refused",
+		// A device may try again only after several minutes.
+		TTL: 10 * time.Minute,
+	})
 	RocketMQTopicNotNormal = RocketMQ.declare(Kind{
 		Name: "RocketMQTopicNotNormal",
 		Hint: "devices publish normal messages to it, so move them to another first-level topic; " +

@@ -235,7 +235,16 @@ func protocolName(v mqtt.Version) string {
 }
 
 // storeError wraps a failure of the store in an Error.
-func storeError(err error) error { return errStoreUnavailable(err) }
+func storeError(err error) error {
+	if store.IsForeignTopic(err) {
+		return errForeignTopic(err)
+	}
+	return errStoreUnavailable(err)
+}
+
+func errForeignTopic(err error) *Error {
+	return &Error{Kind: Invalid, Title: "the topic was refused", Detail: err.Error(), Hint: store.ForeignTopicHint}
+}
 
 func errStoreUnavailable(err error) *Error {
 	return &Error{Kind: Unavailable, Title: "the store is unavailable", Detail: err.Error(), Hint: "try again; /readyz reports the cause"}

@@ -19,6 +19,10 @@ const maxSuggestions = 3
 // checkPublishes looks for the last message on the topic, and for a more recent publish that was
 // refused.
 func (e *explainer) checkPublishes() bool {
+	if store.CheckTopic(e.a.opts.Store, e.topic) != nil {
+		return e.stop(fmt.Sprintf("the RocketMQ topic %q does not belong to MQTT", firstLevel(e.topic)), store.ForeignTopicHint)
+	}
+
 	searched := e.findLastMessage()
 	similar := e.a.SimilarTopics(e.topic, maxSuggestions)
 	if e.last == nil {
@@ -44,7 +48,7 @@ func (e *explainer) checkPublishes() bool {
 			fmt.Sprintf(
 				"no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been "+
 					"reached, or RocketMQ rejects the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
-			"raise maxFirstTopics, set defaultTopic, or use a first-level topic that already exists in RocketMQ")
+			"raise maxFirstTopics, set defaultTopic, or create the topic and add it to staticFirstTopics")
 	}
 	why, remedy := describeRefusal(refused, "publish to this topic")
 	return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.when(refused), why), remedy)

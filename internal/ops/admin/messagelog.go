@@ -34,6 +34,9 @@ func (a *Admin) Logged(filter, before string, limit int) (*LoggedPage, error) {
 	if err := checkFilter(filter); err != nil {
 		return nil, err
 	}
+	if err := store.CheckTopic(a.opts.Store, filter); err != nil {
+		return nil, storeError(err)
+	}
 	ends, err := a.opts.Store.Watch(filter)
 	if err != nil {
 		return nil, storeError(err)

@@ -179,7 +179,12 @@ func checkRequestTopics(r *Request) error {
 // send subscribes to the reply and then publishes the command. It releases the call when ctx is
 // done, but not before the store has answered, so that an outage cannot pile up goroutines.
 func (a *Admin) send(ctx context.Context, c *call) {
-	var err error
+	err := store.CheckTopic(a.opts.Store, c.ResponseTopic)
+	if err != nil {
+		a.replies.release(c)
+		c.failed <- c.fail(false, errForeignTopic(err))
+		return
+	}
 	c.start, err = a.opts.Store.Watch(c.ResponseTopic)
 	if err != nil {
 		a.replies.release(c)

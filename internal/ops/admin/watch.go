@@ -211,7 +211,10 @@ func (a *Admin) endStalestWatchLocked() bool {
 // startWatch subscribes w to new messages, and loads older ones from the log.
 func (a *Admin) startWatch(w *watch) error {
 	ws := &a.watches
-	_, err := a.opts.Store.Watch(w.sub.Filter)
+	err := store.CheckTopic(a.opts.Store, w.sub.Filter)
+	if err == nil {
+		_, err = a.opts.Store.Watch(w.sub.Filter)
+	}
 	if err == nil {
 		a.addLastValue(w)
 		w.prepend(a.searchLog(w.sub.Filter, a.route(w), maxWatchedMessages))

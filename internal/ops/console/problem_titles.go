@@ -38,6 +38,7 @@ var problemTitles = map[string]string{
 	health.RocketMQClockSkewed.Name:        "The clocks disagree",
 	health.RocketMQPermissionMissing.Name:  "RocketMQ denies a request",
 	health.RocketMQAccountRejected.Name:    "RocketMQ rejects the account",
+	health.RocketMQTopicRefused.Name:       "A RocketMQ topic is closed to devices",
 	health.RocketMQTopicNotNormal.Name:     "A RocketMQ topic has the wrong message type",
 	health.SystemLogLagging.Name:           "A node is falling behind the cluster",
 

@@ -109,6 +109,8 @@ func (im *importer) beginDelayed(r *exportfile.Delayed, at exportfile.Extent) {
 		switch err := <-stored; {
 		case errors.Is(err, store.ErrTooLarge):
 			im.leaveOut(aDelayed, r.Topic, reasonTooLarge)
+		case store.IsForeignTopic(err):
+			im.leaveOut(aDelayed, r.Topic, reasonForeign)
 		case errors.Is(err, store.ErrTopic):
 			im.leaveOut(aDelayed, r.Topic, "the store cannot create a queue for its topic")
 		case err != nil:

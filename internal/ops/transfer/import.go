@@ -291,6 +291,8 @@ func (im *importer) importRetained(ctx context.Context, r *exportfile.Retained) 
 		reason = "there are too many retained messages (maxRetainedTopicNum, maxRetainedBytes)"
 	case errors.Is(err, store.ErrTooLarge):
 		reason = reasonTooLarge
+	case store.IsForeignTopic(err):
+		reason = reasonForeign
 	case err != nil:
 		return fmt.Errorf("retained message %.200q: %w", m.Topic, err)
 	}
@@ -330,6 +332,7 @@ func (im *importer) retain(ctx context.Context, r *exportfile.Retained, m *store
 const (
 	reasonExpired  = "it has expired"
 	reasonTooLarge = "it is too large for the store"
+	reasonForeign  = "its RocketMQ topic does not belong to MQTT (staticFirstTopics)"
 	reasonReserved = "its first level is reserved"
 )
 

@@ -63,8 +63,10 @@ func (s *Store) appendTo(seq *sessions.Sequence, m *store.Message, done store.Co
 // they are encoded. The producer's encoder is not used, because it would also assign LMQs.
 func (s *Store) CheckWill(m *store.Message) error {
 	e := codec.Encoder{TagRules: s.opts.TagRules, Apsara: s.opts.Apsara}
-	_, err := e.Encode(m, s.node, []byte(codec.WillKey("", 0)))
-	return err
+	if _, err := e.Encode(m, s.node, []byte(codec.WillKey("", 0))); err != nil {
+		return err
+	}
+	return s.CheckTopic(m.Topic)
 }
 
 // ObserveUnconsumed makes Append call observe for each message that will not reach the sink,

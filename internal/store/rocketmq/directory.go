@@ -40,6 +40,7 @@ func (s *Store) Brokers() []BrokerState {
 }
 
 var (
-	_ store.Store     = (*Store)(nil)
-	_ store.Directory = (*Store)(nil)
+	_ store.Store        = (*Store)(nil)
+	_ store.Directory    = (*Store)(nil)
+	_ store.TopicChecker = (*Store)(nil)
 )

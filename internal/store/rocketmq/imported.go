@@ -11,6 +11,10 @@ import (
 // carrier, so neither subscribers nor the consumers of m's RocketMQ topic receive it.
 func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint64) {
 	wrapped := carrier.Wrap(store.ReservedLevel+"/retained", carrier.Delivery{QoS: m.QoS, Retain: true}, m)
+	if err := s.CheckTopic(m.Topic); err != nil {
+		s.producer.Refuse(wrapped, done, token, err)
+		return
+	}
 	record, err := s.Admit(m)
 	if err != nil {
 		s.producer.Refuse(wrapped, done, token, err)

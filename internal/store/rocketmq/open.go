@@ -91,14 +91,14 @@ func (s *Store) build() {
 		QueuesOf:         func(topic string) int32 { return cmp.Or(s.registry.QueuesOfSuccessor(topic), o.queuesOf(topic)) },
 		RouteChanged:     func(topic string) { s.source.RouteChanged(topic) },
 		ClientTopics:     func() []string { return s.registry.PublishedTopics() },
-		MessageTopics:    func() []string { return append(s.registry.TopicsOf("#"), s.source.Subscribed()...) },
+		MessageTopics:    func() []string { return append(s.registry.KnownTopics(), s.source.Subscribed()...) },
 		RegisteredTopics: func() []string { return s.registry.TopicsOf("#") },
 		WriteProbe:       func(ctx context.Context, q *cluster.Queue) error { return s.registry.WriteProbe(ctx, q) },
 		NamesReserved:    func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:        func() { s.registry.Refresh() },
 	})
 	s.registry = registry.New(registry.Options{
-		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix,
+		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix, Problems: o.Problems,
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics,
 		QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers, PercentFirstTopics: o.PercentFirstTopics,
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
@@ -124,7 +124,7 @@ func (s *Store) build() {
 	s.source = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
-		NotifiedUpTo:    s.producer.NotifiedUpTo,
+		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription, IndexMemoryBytes: o.Memory.Index, Pressure: o.Pressure,
 	})
 	s.java = java.New(java.Options{
@@ -219,13 +219,7 @@ func (s *Store) tryOpen(ctx context.Context) error {
 	if !s.source.HasIndex() && s.opts.MaxIndexBytes > 0 {
 		s.source.OpenIndex(filepath.Join(s.opts.Dir, "index"))
 	}
-	s.registry.CreateStaticTopics(ctx)
-	for _, first := range s.opts.StaticFirstTopics {
-		if _, err := s.Watch(first); err != nil { // Static topics are never unwatched.
-			return fmt.Errorf("consume %s from staticFirstTopics: %w", first, err)
-		}
-	}
-	return nil
+	return s.consumeStaticTopics(ctx)
 }
 
 // openRetained opens the retained message log. The session log must already be open.

@@ -47,6 +47,7 @@ type Options struct {
 	// Step, if not nil, is called when Open begins a step that may take long.
 	Step func(name string)
 	// StaticFirstTopics lists the first-level topics that are created and tailed at startup.
+	// Clients may use them even if an application has created them.
 	StaticFirstTopics []string
 	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
 	PercentFirstTopics bool

@@ -24,7 +24,7 @@ func TestP2PTopics(t *testing.T) {
 		}
 		s.Unwatch(store.P2P)
 		s = newRoutingStore(t, p.Server.Addr(), Options{StaticFirstTopics: []string{"b", "a"}, DefaultTopic: "d"})
-		s.registry.SetListed([]string{"c", "a"})
+		s.registry.SetConsumed([]string{"c", "a"})
 		if all := s.registry.TopicsOf(store.P2P); !slices.Equal(all, []string{"a", "b", "c", "d"}) {
 			t.Errorf("%v", all)
 		}

@@ -66,6 +66,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	testutil.Eventually(t, "the address problem is resolved", func() bool { return !hasProblem(problems, "a broker cannot be reached") })
 
 	testutil.Must(t, b.CreateTypedTopic("typed", "FIFO"))
+	testutil.Must(t, s.SetStaticFirstTopics([]string{"typed"}))
 	if got := selectedTopic(t, s, "typed/x"); got != "typed" {
 		t.Errorf("typed/x goes to topic %s", got)
 	}

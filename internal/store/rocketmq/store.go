@@ -46,6 +46,7 @@ type Store struct {
 	channel    *channel.Channel     // carries frames between the nodes
 	losses     losses               // data losses that have been logged
 	barriers   barriers             // the callers of AfterDelivery
+	static     staticTopics
 
 	unconsumed func(*store.Message) // see ObserveUnconsumed; may be nil
 

@@ -307,9 +307,9 @@ func TestWildcardCoversTopicsFoundLater(t *testing.T) {
 		}
 		behind.Store(0)
 
-		// The node cannot register the topic, and knows another one only from the registry.
+		// The node cannot register the topic, and knows another one only from a list.
 		defer f.System.FillDisk()()
-		s.registry.AddFirstLevel("announced")
+		testutil.Must(t, s.registry.SetStatic([]string{"announced"}))
 		write(f.Brokers[0], "app/0",
 			storedAgo(30*time.Minute, fromApplication("app/a", "history")), storedAgo(80*time.Second, fromApplication("app/a", "recent")))
 		f.SlowDownReaders("app", 10*time.Millisecond)

@@ -85,8 +85,8 @@ func sendAsApp(t *testing.T, s *Store, to, name, payload string) {
 	}
 }
 
-// Suppose that only a RocketMQ application has sent to a first-level topic. If some client's filter
-// names that topic literally, subscribers to # receive the messages too, on any node.
+// Suppose that another cell has created a first-level topic. If some client's filter names that
+// topic literally, subscribers to # receive its messages too, on any node.
 
 func TestSubscribedTopicsAreKnown(t *testing.T) {
 	c := rocketmqtest.Shared(t)
@@ -97,7 +97,8 @@ func TestSubscribedTopicsAreKnown(t *testing.T) {
 	before, after := freshName(t, "before"), freshName(t, "after")
 	mustCreate := func(name string) {
 		t.Helper()
-		err := here.client.CreateTopic(t.Context(), c.Broker(0).Addr, remoting.TopicConfig{Topic: name, ReadQueues: 1, WriteQueues: 1})
+		err := here.client.CreateTopic(t.Context(), c.Broker(0).Addr,
+			remoting.TopicConfig{Topic: name, ReadQueues: 1, WriteQueues: 1, SysFlag: remoting.SysFlagMQTT})
 		if err != nil {
 			t.Fatal(err)
 		}

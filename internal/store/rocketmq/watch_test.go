@@ -87,7 +87,8 @@ func TestNewQueuesAreTailed(t *testing.T) {
 	c, s, a := openOnShared(t)
 	broker, topic := c.Broker(0).Addr, freshName(t, "grows")
 	grow := func(n int32) {
-		if err := s.client.CreateTopic(t.Context(), broker, remoting.TopicConfig{Topic: topic, ReadQueues: n, WriteQueues: n}); err != nil {
+		config := remoting.TopicConfig{Topic: topic, ReadQueues: n, WriteQueues: n, SysFlag: remoting.SysFlagMQTT}
+		if err := s.client.CreateTopic(t.Context(), broker, config); err != nil {
 			t.Fatal(err)
 		}
 	}

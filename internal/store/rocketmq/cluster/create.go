@@ -172,7 +172,9 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		lacking []*Broker
 	)
 	ForEachParallel(masters, func(b *Broker) {
-		err := c.recreateTopicOn(ctx, b, topic, queues) // A retired broker may have the original.
+		// A retired broker may have the original.
+		original := c.findOriginal(ctx, b, topic, remoting.TopicConfig{SysFlag: c.markFor(topic)})
+		err := c.createTopicLike(ctx, b, topic, queues, original)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
@@ -210,6 +212,11 @@ func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, qu
 // the topic's attributes, so they are copied from another broker. If none reports them, the topic
 // is created without, because its messages would otherwise stay unreadable.
 func (c *Cluster) recreateTopicOn(ctx context.Context, b *Broker, name string, queues int32) error {
+	return c.createTopicLike(ctx, b, name, queues, c.findOriginal(ctx, b, name, remoting.TopicConfig{}))
+}
+
+// findOriginal returns the settings that a topic has on a broker other than b, or else fallback.
+func (c *Cluster) findOriginal(ctx context.Context, b *Broker, name string, fallback remoting.TopicConfig) remoting.TopicConfig {
 	lookup, cancel := context.WithTimeout(ctx, attributesTimeout)
 	defer cancel()
 	for _, other := range c.Masters() {
@@ -218,13 +225,13 @@ func (c *Cluster) recreateTopicOn(ctx context.Context, b *Broker, name string, q
 			continue
 		}
 		if original, err := c.Client.TopicConfig(lookup, other.Addr(), name); err == nil {
-			return c.createTopicLike(ctx, b, name, queues, original)
+			return original
 		}
 	}
-	return c.CreateTopicOn(ctx, b, name, queues)
+	return fallback
 }
 
-// createTopicLike is CreateTopicOn with the attributes of original.
+// createTopicLike is CreateTopicOn with the attributes and flags of original.
 func (c *Cluster) createTopicLike(ctx context.Context, b *Broker, topic string, queues int32, original remoting.TopicConfig) error {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
@@ -240,7 +247,7 @@ func (c *Cluster) createTopicLike(ctx context.Context, b *Broker, topic string, 
 
 	err = c.Client.CreateTopic(ctx, addr, remoting.TopicConfig{
 		Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite,
-		Attributes: original.Attributes, Ordered: original.Ordered,
+		Attributes: original.Attributes, Ordered: original.Ordered, SysFlag: original.SysFlag,
 	})
 	if err != nil {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
@@ -288,7 +295,7 @@ func (c *Cluster) repairTopics() {
 			if !c.isLacking(topic, b.Name) {
 				continue
 			}
-			if err := c.CreateTopicOn(c.Context, b, topic, c.opts.QueuesOf(topic)); err == nil || IsDenied(err) {
+			if err := c.recreateTopicOn(c.Context, b, topic, c.opts.QueuesOf(topic)); err == nil || IsDenied(err) {
 				c.noteRepaired(topic, b.Name)
 			}
 		}

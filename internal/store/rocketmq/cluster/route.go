@@ -14,6 +14,9 @@ import (
 // remoting.ErrTopicNotExist and ErrRefused. The caller must hold t.fetchLock.
 func (c *Cluster) fetchRouteLocked(ctx context.Context, t *Topic) (remoting.Route, error) {
 	r, err := c.Client.Route(ctx, t.Name)
+	if err == nil || errors.Is(err, remoting.ErrTopicNotExist) {
+		t.noteMarks(r)
+	}
 	if err == nil {
 		r, err = c.ownRoute(t.Name, r)
 	}

@@ -50,6 +50,8 @@ type Topic struct {
 	lastFetchAt  atomic.Int64 // start time of the last fetch, in Unix nanoseconds
 
 	otherWriters atomic.Bool // see Queue.HasOtherWriters
+	marked       atomic.Bool // see IsMarked
+	routed       atomic.Bool // see IsRouted
 
 	// A semaphore that is held while the topic is created and prepared for publishing.
 	CreateLock chan struct{}

@@ -40,6 +40,10 @@ func (s *Source) AwaitEnd(topic string) error {
 		}
 	}
 
+	if !s.registry.Belongs(topic) {
+		return nil
+	}
+
 	f := s.tail.findReady(topic)
 	isTailed := f != nil && f.err == nil // The setup may have failed just now.
 	if !isTailed {

@@ -48,8 +48,8 @@ func (s *Source) isNeededLocked(name string) bool {
 		return false
 	}
 
-	// A node registers a topic before it creates it, whereas an application only creates it.
-	return name == s.opts.DefaultTopic || s.registry.Knows(name) || s.cluster.KnownTopic(name) != nil
+	// The tailers of a topic that is no longer listed have to keep their offsets.
+	return s.registry.Knows(name) || s.registry.Belongs(name)
 }
 
 // findIdle returns the topics that have had no watch for Linger.

@@ -31,6 +31,11 @@ func (s *Source) Read(from store.Position, q *store.Query, maxBytes int) (recs [
 	if !s.mayHold(qu.Name.Topic, q.Filters) {
 		return nil, max(from.Offset, s.tail.nextOf(qu.Queue).Load()), 0, nil
 	}
+	if err := s.checkReadable(qu, from.Offset); errors.Is(err, store.ErrExpired) {
+		return nil, max(from.Offset, s.tail.nextOf(qu.Queue).Load()), 0, nil
+	} else if err != nil {
+		return nil, from.Offset, 0, err
+	}
 
 	r := reading{source: s, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: logical.Duplicates{L: s.logs, Q: qu}}
 	defer r.close()
@@ -115,6 +120,9 @@ func (t *tail) tailer(q *cluster.Queue) *tailer {
 // Get returns the record at the given position; see store.Store.
 func (s *Source) Get(at store.Position) (rec store.Record, err error) {
 	q, err := s.logs.FindLog(at.Queue)
+	if err == nil {
+		err = s.checkReadable(q, at.Offset)
+	}
 	if err != nil {
 		return rec, err
 	}

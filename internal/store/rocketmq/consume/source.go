@@ -27,6 +27,7 @@ type Source struct {
 	// nil if there is no index, in which case sessions scan the queues.
 	index    atomic.Pointer[index.Index]
 	verified cluster.Table[verification]
+	extents  cluster.Table[extent]
 	decoders sync.Pool // pool of *codec.Decoder for one-off reads
 
 	trailingSlashes atomic.Bool // whether a message whose topic ends in a slash has been seen
@@ -44,6 +45,8 @@ type Options struct {
 	QueueFailover time.Duration // see rocketmq.Options
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
 	DefaultTopic string
+	// RetryTopic holds messages that Java proxies have left for clients. It may be empty.
+	RetryTopic string
 	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves
 	// sessions that have almost caught up.
 	MaxRecentBytes   int64

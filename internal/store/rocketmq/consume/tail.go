@@ -88,7 +88,7 @@ func (t *tail) nextOf(q *cluster.Queue) *atomic.Int64 {
 func (s *Source) Queues(filter string) []store.Queue {
 	var all []store.Queue
 	for _, topic := range s.registry.TopicsOf(filter) {
-		if r := s.cluster.KnownTopic(topic); r != nil {
+		if r := s.cluster.KnownTopic(topic); r != nil && s.registry.Belongs(topic) {
 			for _, q := range r.Queues() {
 				if !q.Broker.HasLeft() {
 					all = append(all, q.Key)
@@ -105,6 +105,9 @@ func (s *Source) At(key store.Queue, ms int64) (int64, error) {
 	q, err := s.logs.FindLog(key)
 	if err != nil {
 		return 0, err
+	}
+	if !s.isReadable(q.Name.Topic) {
+		return 0, unreadable(q)
 	}
 	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()

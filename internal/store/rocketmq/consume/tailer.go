@@ -168,9 +168,12 @@ func (f *tailer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var err error
 		began := time.Now()
-		if !f.hasBegun() {
+		switch {
+		case !f.source.registry.Belongs(f.q.Name.Topic):
+			f.pause(ctx)
+		case !f.hasBegun():
 			err = f.beginSince(ctx)
-		} else {
+		default:
 			err = f.source.verifyIndex(f.q)
 			if err == nil {
 				err = f.pollOnce(ctx)
@@ -187,6 +190,14 @@ func (f *tailer) run(ctx context.Context) {
 	f.puller.Discard() // returns the pulls in flight to the budget for read-ahead
 	f.recent.tidy(time.Time{})
 	f.saveCheckpoint()
+}
+
+// pause waits a moment for the topic to belong to MQTT again.
+func (f *tailer) pause(ctx context.Context) {
+	f.triedOnce.Do(func() { close(f.tried) })
+	f.delay.noteEnd(time.Now(), f.checkpoint.Offset) // The unread messages are not late.
+	f.puller.Discard()
+	syncutil.Sleep(ctx, cluster.RetryDelay)
 }
 
 // restart resumes pulling after the last message read. If the queue was truncated below that
@@ -211,7 +222,7 @@ func (f *tailer) raise(at *logical.Checkpoint) bool {
 // pollOnce waits for one pull response and processes it.
 func (f *tailer) pollOnce(ctx context.Context) error {
 	res, err := f.puller.Poll(ctx, nil)
-	if errors.Is(err, logical.ErrOffsetsChanged) {
+	if errors.Is(err, logical.ErrOffsetsChanged) || !f.source.registry.Belongs(f.q.Name.Topic) {
 		f.restart()
 		return nil
 	}

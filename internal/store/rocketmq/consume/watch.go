@@ -236,10 +236,10 @@ func (f *topicTail) awaitPrevious() {
 	}
 }
 
-// discoveryTime is how long another node may need to notice and register a topic that an
-// application has just created. Filters with a leading wildcard receive the messages of that period
-// even if this node finds the topic first. Older messages of an unregistered topic are skipped,
-// because replaying a long history would delay the new subscriber.
+// discoveryTime is how long another node may need to notice and register a topic that another cell
+// has just created. Filters with a leading wildcard receive the messages of that period even if
+// this node finds the topic first. Older messages of an unregistered topic are skipped, because
+// replaying a long history would delay the new subscriber.
 const discoveryTime = 30 * time.Second
 
 // setUpTopic fetches the topic's route and starts a tailer at the end of each queue. If the name
@@ -253,20 +253,20 @@ func (s *Source) setUpTopic(f *topicTail, wildcardSince int64) error {
 	ctx, cancel := s.cluster.QueryContext()
 	defer cancel()
 	r, err := s.cluster.FetchTopic(ctx, f.topic)
-	switch {
-	case err == nil:
-	case errors.Is(err, remoting.ErrTopicNotExist):
-		return nil // RouteChanged starts the tailers once the topic exists.
-	default:
+	isAbsent := errors.Is(err, remoting.ErrTopicNotExist)
+	if err != nil && !isAbsent {
 		r = s.cluster.KnownTopic(f.topic)
 		if r == nil {
 			return errors.Join(store.ErrUnavailable, err)
 		}
 	}
+	if s.registry.CheckRoute(ctx, r) != nil || isAbsent || !s.registry.Belongs(f.topic) {
+		return nil // RouteChanged starts the tailers once the topic exists and belongs to MQTT.
+	}
 	fresh := s.fetchEnds(ctx, f, r.Queues())
 	if wildcardSince > 0 {
 		// Check the registry after fetching the end offsets. If the topic is still unregistered at
-		// this point, only an application can have written a message below those offsets.
+		// this point, no node of this cluster has written a message below those offsets.
 		if !s.registry.IsRegistered(ctx, f.topic) {
 			wildcardSince = max(wildcardSince, f.since-discoveryTime.Milliseconds())
 		}
@@ -364,7 +364,7 @@ func (s *Source) RouteChanged(topic string) {
 	case t.closed:
 	case f != nil:
 		s.cluster.Tasks.Go(func() { s.tailNewQueues(f) })
-	case t.wildcardWatches > 0:
+	case t.wildcardWatches > 0 && s.registry.Belongs(topic):
 		s.cluster.Tasks.Go(func() { s.tailDiscovered(topic, since) })
 	}
 }
@@ -386,7 +386,7 @@ func (s *Source) tailNewQueues(f *topicTail) {
 // tailKnownQueues makes sure that all known queues of f's topic are being tailed.
 func (s *Source) tailKnownQueues(f *topicTail) {
 	r := s.cluster.KnownTopic(f.topic)
-	if r == nil {
+	if r == nil || !s.registry.Belongs(f.topic) {
 		return
 	}
 	for _, q := range r.Queues() {

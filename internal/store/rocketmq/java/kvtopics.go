@@ -12,30 +12,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// kvTopics tails the first-level topics that the name servers list, separated by commas, under the
-// KV config key kvFirstTopics. It treats them like static topics for as long as they are listed. It
-// is not safe for concurrent use.
+// kvTopics reads the first-level topics that the name servers list, separated by commas, under the
+// KV config key kvFirstTopics. They belong to MQTT for as long as they are listed, and with
+// Settings.ConsumeListed they are tailed like static topics. It is not safe for concurrent use.
 type kvTopics struct {
 	p       *Proxies
+	names   map[string]bool
 	watched map[string]bool
 	ignored string // the ignored names, as last logged
 	down    bool   // whether the failure to read the list has been logged
 }
 
-func newKVTopics(p *Proxies) *kvTopics { return &kvTopics{p: p, watched: map[string]bool{}} }
-
-// watchListed starts tailing the listed topics, and waits for a limited time until the initial list
-// has been applied. This must happen before sessions reconnect, because p2p messages for their
+// watchListed keeps reading the list, and waits for a limited time until the topics of the initial
+// list are being tailed. This must happen before sessions reconnect, because p2p messages for their
 // clients are stored in these topics.
-func (p *Proxies) watchListed(ctx context.Context) {
+func (l *kvTopics) watchListed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LookupTimeout)
 	defer cancel()
 	applied := make(chan struct{})
-	p.cluster.Tasks.Go(func() {
-		l := newKVTopics(p)
-		l.refresh()
+	l.p.cluster.Tasks.Go(func() {
+		l.updateWatches()
 		close(applied)
-		l.run()
+		for syncutil.Sleep(l.p.ctx, l.p.opts.RouteInterval) {
+			l.refresh()
+		}
 	})
 	select {
 	case <-applied:
@@ -43,42 +43,59 @@ func (p *Proxies) watchListed(ctx context.Context) {
 	}
 }
 
-// run reads the list every RouteInterval until the store closes.
-func (l *kvTopics) run() {
-	for l.p.ctx.Err() == nil {
-		l.refresh()
-		syncutil.Sleep(l.p.ctx, l.p.opts.RouteInterval)
-	}
-}
-
 // refresh reads the list and updates the watches to match. If the list cannot be read, the previous
 // one stays in effect.
 func (l *kvTopics) refresh() {
-	ctx, cancel := context.WithTimeout(l.p.ctx, cluster.LookupTimeout)
+	err := l.read(l.p.ctx)
+	if err != nil && !l.down && l.p.ctx.Err() == nil {
+		l.p.log.Warn("failed to read the list of first-level topics; keeping the previous list", "err", err)
+	}
+	l.down = err != nil
+	l.updateWatches()
+}
+
+// read passes the current list to the registry.
+func (l *kvTopics) read(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LookupTimeout)
 	defer cancel()
 	value, err := l.p.client.KV(ctx, kvNamespace, kvFirstTopics)
 	if err != nil && !errors.Is(err, remoting.ErrNotFound) {
-		if !l.down && l.p.ctx.Err() == nil {
-			l.p.log.Warn("failed to read the list of first-level topics; keeping the previous list", "err", err)
-		}
-		l.down = true
+		return err
+	}
+	l.names = l.readNames(value)
+	l.p.registry.SetListed(slices.Sorted(maps.Keys(l.names)))
+	return nil
+}
+
+func (l *kvTopics) updateWatches() {
+	if !l.p.opts.ConsumeListed {
 		return
 	}
-	l.down = false
-	names := l.readNames(value)
 	for f := range l.watched {
-		if !names[f] {
+		if !l.names[f] {
 			l.p.opts.Unwatch(f)
 			delete(l.watched, f)
 		}
 	}
-	for f := range names {
+	for f := range l.names {
 		if !l.watched[f] {
 			l.watch(f)
 		}
 	}
-	l.p.registry.SetListed(slices.Collect(maps.Keys(l.watched)))
+	l.p.registry.SetConsumed(slices.Collect(maps.Keys(l.watched)))
 }
+
+// ListsFirstTopics reports whether the name servers list any first-level topic.
+func ListsFirstTopics(ctx context.Context, client *remoting.Client) bool {
+	if !hasKV(client) {
+		return false
+	}
+	value, _ := client.KV(ctx, kvNamespace, kvFirstTopics)
+	return strings.Trim(value, ", ") != ""
+}
+
+// hasKV reports whether the KV configuration of Java proxies applies. They know no namespace.
+func hasKV(client *remoting.Client) bool { return !client.IsProxied() && client.Namespace() == "" }
 
 // readNames returns the usable names in a list, and logs the unusable ones once.
 func (l *kvTopics) readNames(value string) map[string]bool {
@@ -89,7 +106,7 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 		reserved, known := l.p.cluster.IsReserved(f)
 		switch {
 		case f == "" || names[f]:
-		case !l.p.registry.LegalTopic(f) || reserved || !known || !l.p.opts.Listed(f), len(names) == l.p.opts.MaxFirstTopics:
+		case !l.p.registry.LegalTopic(f) || reserved || !known, len(names) == l.p.opts.MaxFirstTopics:
 			unusable = append(unusable, f)
 		default:
 			names[f] = true
@@ -106,9 +123,8 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 	return names
 }
 
-// watch starts tailing a topic. From then on, filters that begin with a wildcard cover it too.
+// watch starts tailing a topic.
 func (l *kvTopics) watch(f string) {
-	l.p.registry.AddFirstLevel(f)
 	if _, err := l.p.opts.Watch(f); err != nil {
 		l.p.log.Warn("failed to consume a first-level topic listed by the name servers; retrying", "topic", f, "err", err)
 		return

@@ -28,7 +28,7 @@ func TestListedFirstTopics(t *testing.T) {
 		s, err := rocketmq.Open(rocketmq.Options{
 			Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond,
 			MaxFirstTopics: 3,
-			Java:           java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
+			Java:           java.Settings{Dispatch: java.Never, ConsumeListed: true},
 		})
 		testutil.Must(t, err)
 		t.Cleanup(func() { testutil.Must(t, s.Close()) })

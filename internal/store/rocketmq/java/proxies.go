@@ -39,6 +39,7 @@ type Proxies struct {
 	moves    moveQueue
 	brokers  cluster.Table[brokerState]
 	watching watchState
+	listed   kvTopics
 }
 
 // Settings holds the operator's configuration for coexistence with Java proxies. A zero field
@@ -50,10 +51,9 @@ type Settings struct {
 	MaxLMQs    int
 	RetryTopic string // topic in which Java proxies store unacknowledged messages [not read]
 
-	// Listed, if set, makes the node tail the first-level topics that the name servers list under
-	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. The function reports whether clients
-	// may use a listed topic. If Listed is nil, the list is not read.
-	Listed func(first string) bool
+	// ConsumeListed makes the node tail the first-level topics that the name servers list under
+	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. Clients may use them in any case.
+	ConsumeListed bool
 }
 
 // Options configures Proxies. All fields except Settings are required.
@@ -95,18 +95,23 @@ func New(o Options) *Proxies {
 		stats: o.Stats, ctx: c.Context,
 	}
 	p.written.limit, p.moved.limit = o.MaxLMQs, o.MaxLMQs
+	p.listed = kvTopics{p: p, watched: map[string]bool{}}
 	return p
 }
 
-// Open checks for Java proxies once, before the first publish. It returns an error if Dispatch is
-// Always and the registered wildcard filters could not be read.
+// Open reads the listed topics and checks for Java proxies once, before the first publish. It
+// returns an error if it needs their list or their wildcard filters, and could not read them.
 func (p *Proxies) Open(ctx context.Context) error {
-	// Java proxies are found through the name servers' KV configuration, and know no namespace.
-	if p.client.IsProxied() || p.client.Namespace() != "" {
+	if !hasKV(p.client) {
 		if p.opts.Dispatch == Always {
 			return fmt.Errorf("%w: lmqDispatch=always works neither through RocketMQ's proxy nor in a namespace", store.ErrTopic)
 		}
-		p.opts.Dispatch, p.opts.Listed = Never, nil
+		p.opts.Dispatch = Never
+		return nil
+	}
+	// Without the list, the wills and delayed messages for its topics would be dropped.
+	if err := p.listed.read(ctx); err != nil && !cluster.IsDenied(err) {
+		return fmt.Errorf("read %s from the name servers: %w", kvFirstTopics, err)
 	}
 	if p.opts.Dispatch == Never {
 		return nil
@@ -131,7 +136,7 @@ func (p *Proxies) Start(ctx context.Context) {
 	if p.opts.Dispatch != Never {
 		p.cluster.Tasks.Go(p.watch)
 	}
-	if p.opts.Listed != nil {
-		p.watchListed(ctx)
+	if hasKV(p.client) {
+		p.listed.watchListed(ctx)
 	}
 }

@@ -32,6 +32,7 @@ type clusterCounters = cluster.Stats
 
 // nodeOptions holds the options that tests vary.
 type nodeOptions struct {
+	Prefix                       Prefix
 	DefaultTopic                 string
 	StaticFirstTopics            []string
 	PercentFirstTopics           bool
@@ -74,7 +75,8 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 		WriteProbe: func(ctx context.Context, q *cluster.Queue) error { return n.WriteProbe(ctx, q) },
 	})
 	n.Registry = New(Options{
-		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,
+		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: cmp.Or(o.Prefix, DefaultPrefix),
+		Problems: health.NewTracker(nil),
 		// The limit is high because the tests of this package share one registry.
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000),
 		QueueFailover: failover, PercentFirstTopics: o.PercentFirstTopics,

@@ -123,7 +123,7 @@ func (r *Registry) PublishHistory(ctx context.Context) error {
 func (r *Registry) CopyFirstTopics(ctx context.Context, from *cluster.Broker, q *cluster.Queue) error {
 	for f, known := range *r.firstTopics.Load() {
 		if at := r.cluster.FindQueue(r.newestOf(known).queue); known.registered.Load() && (at == nil || at.Broker == from) {
-			if _, err := r.Notes.Write(ctx, q, firstLevelTag, []byte(f)); err != nil {
+			if _, err := r.writeNote(ctx, q, f); err != nil {
 				return err
 			}
 		}

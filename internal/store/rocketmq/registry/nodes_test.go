@@ -100,7 +100,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 
 func TestQueuesAreNeverChanged(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	s := openNode(t, c.Namesrv(), nodeOptions{TopicQueues: 2})
+	s := openNode(t, c.Namesrv(), nodeOptions{TopicQueues: 2, StaticFirstTopics: []string{"theirs"}})
 	addr := s.cluster.Masters()[0].Addr()
 	if err := s.client.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: "theirs", ReadQueues: 5, WriteQueues: 5}); err != nil {
 		t.Fatal(err)

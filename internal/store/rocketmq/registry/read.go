@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -55,23 +56,28 @@ func (r *Registry) followQueues() {
 // known, it reads all notes to find out. If a broker does not respond, it assumes that f is
 // registered.
 func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
-	if (*r.firstTopics.Load())[f] != nil {
-		return true
-	}
+	return r.Knows(f) || r.readAllNotes(ctx) != nil || r.Knows(f)
+}
+
+// readAllNotes reads the notes on all brokers, except for those that the account may never read.
+func (r *Registry) readAllNotes(ctx context.Context) (err error) {
 	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
-	switch err := r.cluster.UpdateTopic(ctx, t); {
-	case errors.Is(err, remoting.ErrTopicNotExist):
-		return false
-	case err != nil:
-		return true
+	if err := r.cluster.UpdateTopic(ctx, t); err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
+		return err
 	}
-	for _, q := range t.Queues() {
-		if err := r.ReadNotes(ctx, q); err != nil && !q.Broker.IsRetired() {
-			return true
+
+	for _, b := range r.cluster.AbsentBrokers() {
+		if r.Notes.QueueOn(b) == nil {
+			err = fmt.Errorf("broker %s is unavailable", b.Name)
 		}
 	}
-	return (*r.firstTopics.Load())[f] != nil
+	for _, q := range t.Queues() {
+		if failure := r.ReadNotes(ctx, q); failure != nil && !r.cluster.IsReplaced(q.Broker) && !cluster.IsForbidden(failure) {
+			err = failure
+		}
+	}
+	return err
 }
 
 // ReadNotes reads all notes in one queue of the registry.
@@ -135,10 +141,10 @@ func (r *Registry) afterRead(q *cluster.Queue, err error) {
 // IsBehind reports whether this node may have missed new first-level topics because of an outage.
 func (r *Registry) IsBehind() bool { return r.state.behind.Load() > 0 }
 
-// findRegistered fetches the route for a first-level topic that another node has registered.
+// findRegistered fetches the route for a first-level topic that has been registered or listed.
 func (r *Registry) findRegistered(f string) {
 	r.fetchRoute(f)
-	r.opts.Changed(f)
+	r.announce(f)
 }
 
 func (r *Registry) fetchRoute(f string) {
@@ -156,25 +162,25 @@ type foundTopics struct {
 	entries map[string]entry
 }
 
-// handleFirstLevel is the handler for notes tagged with firstLevelTag.
-func (r *Registry) handleFirstLevel(n notes.Note) bool {
-	f, e := string(n.Body), entry{at: n.StoredAt, queue: n.Queue.Key}
+// handleFirstLevel is the handler for notes tagged with firstLevelTag or listedTag.
+func (r *Registry) handleFirstLevel(n notes.Note, owned bool) bool {
+	f, e := string(n.Body), entry{at: n.StoredAt, queue: n.Queue.Key, owned: owned}
 	r.found.mu.Lock()
 	defer r.found.mu.Unlock()
 
-	switch {
+	switch known := (*r.firstTopics.Load())[f]; {
 	case !codec.LegalPercentTopic(f), len(*r.firstTopics.Load())+len(r.found.entries) >= maxKnownFirstTopics:
 		return false
-	case r.Knows(f):
+	case known != nil && (known.owned.Load() || !owned):
 		r.addFirstTopics(map[string]entry{f: e})
-	case e.at >= r.found.entries[f].at:
+	case !r.found.entries[f].supersedes(e):
 		r.found.entries[f] = e
 	}
 	return true
 }
 
 // addFoundTopics must follow each read. It adds the collected first-level topics, and returns the
-// ones that were not known yet.
+// result of addFirstTopics.
 func (r *Registry) addFoundTopics() []string {
 	r.found.mu.Lock()
 	defer r.found.mu.Unlock()

@@ -1,62 +1,78 @@
 package registry
 
 import (
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-// isRefused reports whether creation of a topic should not be attempted now, because RocketMQ
-// recently refused it or because the table of refusals is full.
-func (r *Registry) isRefused(name string) bool {
-	part := r.refusalShard(name).Load()
+const (
+	nameSetShards    = 64
+	maxNamesPerShard = 64
+)
+
+// nameSet remembers for a while that RocketMQ need not be asked about a topic. Clients control the
+// names and may use a different one for each device, so the set is bounded. While a shard is full,
+// every name that hashes to it counts as a member until old entries expire. Evicting entries early
+// would cause a request to RocketMQ for every publish.
+type nameSet struct {
+	ttl    time.Duration
+	mu     sync.Mutex // held while replacing a shard
+	shards [nameSetShards]atomic.Pointer[nameShard]
+}
+
+// nameShard is never modified.
+type nameShard struct {
+	until     map[string]time.Time
+	fullUntil time.Time // when the first entry of a full shard expires; otherwise zero
+}
+
+// has takes no lock.
+func (s *nameSet) has(name string) bool {
+	part := s.shardOf(name).Load()
 	if part == nil {
 		return false
 	}
-	now := time.Now()
-	if until, ok := (*part)[name]; ok {
-		return now.Before(until)
+	until, ok := part.until[name]
+	if !ok {
+		until = part.fullUntil
 	}
-	if len(*part) < maxRefusalsPerShard {
-		return false
-	}
-	for _, until := range *part {
-		if !now.Before(until) {
-			return false // An entry has expired, so the shard is not really full.
-		}
-	}
-	return true
+	return time.Now().Before(until)
 }
 
-// noteRefused remembers that RocketMQ refused to create a topic. Clients control the names and may
-// use a different one for each device, so the table is bounded. While a shard of the table is full,
-// every name that hashes to it is treated as refused until old entries expire. Evicting entries
-// early would cause a request to RocketMQ for every publish.
-func (r *Registry) noteRefused(name string, err error) {
+func (s *nameSet) add(name string) {
 	now := time.Now()
-	r.mu.Lock()
-	part := r.refusalShard(name)
-	next := map[string]time.Time{}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	part, next := s.shardOf(name), &nameShard{until: map[string]time.Time{}}
 	if old := part.Load(); old != nil {
-		for n, until := range *old {
-			if now.Before(until) {
-				next[n] = until
-			}
-		}
+		maps.Copy(next.until, old.until)
+		maps.DeleteFunc(next.until, func(_ string, until time.Time) bool { return !now.Before(until) })
 	}
-	if len(next) < maxRefusalsPerShard {
-		next[strings.Clone(name)] = now.Add(refusalTTL) // name would keep the whole topic alive
+	if len(next.until) < maxNamesPerShard {
+		next.until[strings.Clone(name)] = now.Add(s.ttl) // name would keep the whole topic alive
 	}
-	part.Store(&next)
-	r.mu.Unlock()
+	if len(next.until) == maxNamesPerShard {
+		next.fullUntil = slices.MinFunc(slices.Collect(maps.Values(next.until)), time.Time.Compare)
+	}
+	part.Store(next)
+}
+
+func (s *nameSet) shardOf(name string) *atomic.Pointer[nameShard] {
+	return &s.shards[xxhash.Sum64String(name)%nameSetShards]
+}
+
+// noteRefused remembers that RocketMQ refused to create a topic.
+func (r *Registry) noteRefused(name string, err error) {
+	r.refused.add(name)
 	r.stats.TopicsRefused.Add(1)
 	r.cluster.Log.Warn("RocketMQ refused to create a topic; its messages go to defaultTopic", "topic", name,
 		"default", r.opts.DefaultTopic, "err", err,
-		"hint", "create the topic, or allow the account to create it")
-}
-
-func (r *Registry) refusalShard(name string) *atomic.Pointer[map[string]time.Time] {
-	return &r.refused[xxhash.Sum64String(name)%refusalShards]
+		"hint", "create the topic and add it to staticFirstTopics, or allow the account to create it")
 }

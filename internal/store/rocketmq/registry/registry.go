@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
@@ -26,14 +27,20 @@ type Registry struct {
 
 	// Known first-level topics that have, or will get, their own RocketMQ topic.
 	firstTopics atomic.Pointer[map[string]*firstLevel]
-	// First-level topics that the name servers list for Java proxies; nil if none.
-	listed atomic.Pointer[[]string]
-	// Number of known first-level topics, excluding static ones.
+	// The first-level topics that the configuration lists, those that the name servers list for
+	// Java proxies, and those of the latter that this node consumes. None is nil.
+	static, listed, consumed atomic.Pointer[[]string]
+	listsMu                  sync.Mutex // held by applyLists; taken before mu
+	// Number of known first-level topics, excluding those that were static at startup.
 	count atomic.Int32
 	// The default topic, once it has been found or created.
 	fallback atomic.Pointer[cluster.Topic]
-	// Topics whose creation was refused, each with the time of the next attempt.
-	refused [refusalShards]atomic.Pointer[map[string]time.Time]
+	refused  nameSet // topics whose creation was refused
+	absent   nameSet // topics that were recently found not to be foreign
+	// When each foreign topic was last looked up. It is bounded, because these topics exist.
+	foreign sync.Map
+	// Whether reportSubscribed is looking up a topic.
+	isChecking atomic.Bool
 	// Semaphore that limits concurrent topic creations.
 	createSlots chan struct{}
 	// Whether Open has succeeded; used only by the goroutine that opens the store.
@@ -41,7 +48,7 @@ type Registry struct {
 	// Whether reaching MaxFirstTopics has been logged.
 	warnedFull atomic.Bool
 
-	mu sync.Mutex // held while replacing firstTopics or a shard of refused
+	mu sync.Mutex // held while replacing firstTopics
 	// Layouts returned by LayoutOf; constant once the store is open.
 	layouts []layout
 }
@@ -52,6 +59,8 @@ type Options struct {
 	IDs     *message.IDs
 	Stats   *Stats
 	Clock   func() time.Time
+
+	Problems *health.Tracker
 
 	Prefix            Prefix   // prefix of the system topics
 	StaticFirstTopics []string // first-level topics that are known at startup
@@ -70,7 +79,8 @@ type Options struct {
 
 	// Choose selects the queue for an MQTT topic; see cluster.ChooseQueue.
 	Choose func(topic string, qs []*cluster.Queue) *cluster.Queue
-	// Changed is called when a first-level topic is new or its RocketMQ topic gains queues.
+	// Changed is called when a first-level topic has come to belong to MQTT, or its
+	// RocketMQ topic gains queues.
 	Changed func(first string)
 	// Subscribed returns the topics that this node consumes or is waiting for.
 	Subscribed func() []string
@@ -91,8 +101,13 @@ func New(o Options) *Registry {
 	}
 	topics := map[string]*firstLevel{}
 	for _, f := range o.StaticFirstTopics {
-		topics[f] = &firstLevel{static: true}
+		topics[f] = new(firstLevel)
+		topics[f].listed.Store(true)
 	}
+	t.static.Store(&o.StaticFirstTopics)
+	t.listed.Store(new([]string))
+	t.consumed.Store(new([]string))
+	t.refused.ttl, t.absent.ttl = refusalTTL, absentTTL
 	t.firstTopics.Store(&topics)
 	t.found.entries = map[string]entry{}
 	t.state.init()
@@ -103,7 +118,8 @@ func New(o Options) *Registry {
 		TrustWrites:   true,        // Rereading is cheap, because there are few notes.
 		DeniedBackoff: notes.Never, // After a refusal, the operator decides where topics are.
 	})
-	t.Notes.OnNote(firstLevelTag, t.handleFirstLevel)
+	t.Notes.OnNote(firstLevelTag, func(n notes.Note) bool { return t.handleFirstLevel(n, true) })
+	t.Notes.OnNote(listedTag, func(n notes.Note) bool { return t.handleFirstLevel(n, false) })
 	t.Notes.OnNote(layoutTag, t.handleLayout)
 	t.Notes.OnLost(t.beginReread)
 	return t
@@ -128,5 +144,5 @@ func (r *Registry) PublishedTopics() (topics []string) {
 	return topics
 }
 
-// SetListed sets the first-level topics that the name servers list for Java proxies.
-func (r *Registry) SetListed(topics []string) { r.listed.Store(&topics) }
+// SetConsumed sets those of the topics from SetListed that this node consumes.
+func (r *Registry) SetConsumed(topics []string) { r.consumed.Store(&topics) }

@@ -87,6 +87,7 @@ func (r *Registry) Renew(others func(expiring bool)) {
 		}
 		wait.Stop()
 		r.extend(r.cluster.Context)
+		r.restoreMarks(r.cluster.Context)
 		expiring, retryAt := r.checkRetention(r.cluster.Context, r.now()), r.renewal.retryAt.Load()
 		if !expiring && !lost && (retryAt == 0 || r.now() < retryAt) {
 			continue

@@ -20,6 +20,7 @@ func TestNameServerDown(t *testing.T) {
 		p.AddTopic("f", 2)
 		s := openNode(t, p.Server.Addr(), nodeOptions{
 			DefaultTopic: "MQTT_DEFAULT", QueueFailover: 300 * time.Millisecond, RouteInterval: 50 * time.Millisecond,
+			StaticFirstTopics: []string{"f"},
 		})
 		selectedTopic(t, s, "f/x")
 		failed := s.stats.RouteErrors.Load()

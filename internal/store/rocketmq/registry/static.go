@@ -14,7 +14,7 @@ import (
 func (r *Registry) CreateStaticTopics(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, r.opts.QueueFailover)
 	defer cancel()
-	cluster.ForEachParallel(r.opts.StaticFirstTopics, func(f string) {
+	cluster.ForEachParallel(r.Static(), func(f string) {
 		if err := r.createIfAbsent(limited, f); err != nil && ctx.Err() == nil {
 			r.cluster.Log.Warn("failed to create a topic listed in staticFirstTopics", "topic", f, "err", err,
 				"hint", "create it with mqadmin updateTopic, or allow the account to create it; the first publish tries again")

@@ -19,20 +19,19 @@ const (
 	maxKnownFirstTopics  = 1 << 14
 	maxConcurrentCreates = 8 // limit on topics that are created concurrently for publishes
 	// Delay before retrying the creation of a topic that RocketMQ refused.
-	refusalTTL    = 3 * time.Minute
-	refusalShards = 64 // number of shards in the table of refused topics
-	// Capacity of one shard; while it is full, every name that hashes to it is treated as refused.
-	maxRefusalsPerShard = 64
+	refusalTTL = 3 * time.Minute
 )
 
 // firstLevel holds the state of one first-level topic.
 type firstLevel struct {
-	static bool
+	owned, listed atomic.Bool // see belong.go
 	// The dedicated RocketMQ topic, once this process has found or created it.
 	own        atomic.Pointer[cluster.Topic]
 	registered atomic.Bool // whether any node has registered it
 	// The newest registry note; zero if there is none; guarded by Registry.mu.
 	newest entry
+	// When restoreMarks last tried to mark the topic; used only by the goroutine of Renew.
+	markedAt time.Time
 }
 
 // Open fetches the broker list and the registered first-level topics, and keeps both up to date
@@ -62,15 +61,22 @@ func (r *Registry) checkTopics() error {
 		return fmt.Errorf("%w: defaultTopic: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
 			store.ErrTopic, d)
 	}
-	for _, f := range r.opts.StaticFirstTopics {
-		if !r.LegalTopic(f) {
-			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
-				store.ErrTopic, f)
+	for _, f := range r.Static() {
+		if err := r.checkStatic(f); err != nil {
+			return err
 		}
-		if reserved, _ := r.cluster.IsReserved(f); reserved {
-			return fmt.Errorf("%w: staticFirstTopics: %q is the name of a RocketMQ broker or cluster; choose a different name",
-				store.ErrTopic, f)
-		}
+	}
+	return nil
+}
+
+func (r *Registry) checkStatic(f string) error {
+	if !r.LegalTopic(f) {
+		return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
+			store.ErrTopic, f)
+	}
+	if reserved, _ := r.cluster.IsReserved(f); reserved {
+		return fmt.Errorf("%w: staticFirstTopics: %q is the name of a RocketMQ broker or cluster; choose a different name",
+			store.ErrTopic, f)
 	}
 	return nil
 }
@@ -106,12 +112,12 @@ func (r *Registry) KnownTopicOf(topic string) *cluster.Topic {
 // cachedTopic returns the RocketMQ topic of a first-level topic, or nil if resolveTopic has to find
 // or create it first.
 func (r *Registry) cachedTopic(f string) *cluster.Topic {
-	if e := (*r.firstTopics.Load())[f]; e != nil {
+	if e := (*r.firstTopics.Load())[f]; e.belongs() {
 		if own := e.own.Load(); own != nil {
 			return own
 		}
 	}
-	if r.canHaveOwnTopic(f) {
+	if r.canHaveOwnTopic(f) || r.mustLookUp(f) {
 		return nil
 	}
 	return r.fallback.Load()
@@ -134,7 +140,16 @@ func (r *Registry) canHaveOwnTopic(f string) bool {
 		}
 		return false
 	}
-	return !r.isRefused(f)
+	return !r.refused.has(f) || r.isListedAndPresent(f)
+}
+
+// isListedAndPresent ends a refusal as soon as the operator has created and listed the topic.
+func (r *Registry) isListedAndPresent(f string) bool {
+	if known := (*r.firstTopics.Load())[f]; known == nil || !known.listed.Load() {
+		return false
+	}
+	t := r.cluster.KnownTopic(f)
+	return t != nil && t.IsPresent()
 }
 
 // selectQueueSlow is the slow path of SelectQueue, for topics that are unknown or have no writable
@@ -169,7 +184,14 @@ func (r *Registry) resolveTopic(ctx context.Context, f string) (*cluster.Topic, 
 			return nil, err
 		}
 	}
-	if r.canHaveOwnTopic(f) {
+
+	willCreate := r.canHaveOwnTopic(f)
+	if willCreate || r.mustLookUp(f) {
+		if err := r.lookUp(ctx, f, willCreate); err != nil {
+			return nil, err
+		}
+	}
+	if willCreate {
 		own, err := r.ensureOwnTopic(ctx, f)
 		if !errors.Is(err, cluster.ErrRefused) {
 			return own, err
@@ -185,14 +207,23 @@ func (r *Registry) ensureOwnTopic(ctx context.Context, f string) (*cluster.Topic
 	t := r.cluster.HoldTopic(f, false)
 	defer r.cluster.ReleaseTopic(t)
 	isNew, err := r.ensureOwnTopicExclusive(ctx, f, t)
+	if errors.Is(err, errUnmarked) {
+		err = r.refuseUnlessRegistered(ctx, t)
+		if err == nil {
+			isNew, err = r.ensureOwnTopicExclusive(ctx, f, t)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	if isNew {
-		r.opts.Changed(f) // Filters that begin with a wildcard now cover the topic.
+		r.announce(f) // Filters that begin with a wildcard now cover the topic.
 	}
 	return t, nil
 }
+
+// errUnmarked means that somebody else has created a topic since it was looked up.
+var errUnmarked = errors.New("the topic was not created by this node")
 
 func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *cluster.Topic) (isNew bool, err error) {
 	end, err := r.lockCreation(ctx, t)
@@ -204,7 +235,7 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 		// While this call waited, the topic was refused or the limit was reached.
 		return false, cluster.ErrRefused
 	}
-	if e := (*r.firstTopics.Load())[f]; e != nil && e.own.Load() == t && len(t.Writable()) > 0 {
+	if e := (*r.firstTopics.Load())[f]; e.belongs() && e.own.Load() == t && len(t.Writable()) > 0 {
 		return false, nil
 	}
 	if err := r.cluster.EnsureTopicLocked(ctx, t); err != nil {
@@ -222,11 +253,14 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 			return false, cluster.ErrRefused
 		}
 	}
+	if !r.Belongs(f) {
+		return false, errUnmarked
+	}
 	isNew, err = r.register(ctx, f)
 	if err != nil {
 		return false, err
 	}
-	r.getOrAddFirstLevel(f).own.Store(t)
+	(*r.firstTopics.Load())[f].own.Store(t)
 	return isNew, nil
 }
 
@@ -251,7 +285,7 @@ func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.T
 	}
 	noDefault := fmt.Errorf("%w: the default RocketMQ topic %q does not exist and may not be created; "+
 		"create it with mqadmin updateTopic", store.ErrTopic, name)
-	if r.isRefused(name) {
+	if r.refused.has(name) {
 		return nil, noDefault
 	}
 	t := r.cluster.HoldTopic(name, true)
@@ -291,7 +325,7 @@ func (r *Registry) lockCreation(ctx context.Context, t *cluster.Topic) (end func
 }
 
 // TopicsOf returns the RocketMQ topics that may contain messages matching filter. The topics do not
-// necessarily exist.
+// necessarily exist, and one that filter names does not necessarily belong to MQTT.
 func (r *Registry) TopicsOf(filter string) []string {
 	if filter == store.P2P {
 		return r.P2PTopics()
@@ -299,7 +333,11 @@ func (r *Registry) TopicsOf(filter string) []string {
 	var list []string
 	f, all := codec.FirstLevelOfFilter(filter)
 	if all {
-		list = slices.Collect(maps.Keys(*r.firstTopics.Load()))
+		for name, known := range *r.firstTopics.Load() {
+			if known.belongs() {
+				list = append(list, name)
+			}
+		}
 	} else if r.canHoldClientMessages(f) {
 		list = append(list, f)
 	}
@@ -318,47 +356,47 @@ func (r *Registry) canHoldClientMessages(f string) bool {
 	return (r.LegalTopic(f) && !reserved) || (*r.firstTopics.Load())[f] != nil
 }
 
-// Knows reports whether filters that begin with a wildcard cover a first-level topic. It takes no
-// lock.
+// Knows reports whether a first-level topic belongs to MQTT or once did. It takes no lock.
 func (r *Registry) Knows(f string) bool { return (*r.firstTopics.Load())[f] != nil }
 
-// AddFirstLevel adds a first-level topic on this node, so that filters that begin with a wildcard
-// cover it.
-func (r *Registry) AddFirstLevel(f string) {
-	for _, added := range r.addFirstTopics(map[string]entry{f: {}}) {
-		r.findRegistered(added)
+// KnownTopics returns the default topic, and the topics for which Knows is true.
+func (r *Registry) KnownTopics() []string {
+	list := slices.Collect(maps.Keys(*r.firstTopics.Load()))
+	if d := r.opts.DefaultTopic; d != "" {
+		list = append(list, d)
 	}
-}
-
-// getOrAddFirstLevel returns the state of a first-level topic, adding it if necessary.
-func (r *Registry) getOrAddFirstLevel(f string) *firstLevel {
-	r.addFirstTopics(map[string]entry{f: {}})
-	return (*r.firstTopics.Load())[f]
+	return list
 }
 
 // addFirstTopics adds first-level topics and records their newest notes. It returns the topics that
-// were not known yet.
+// were not known yet, or not as owned.
 func (r *Registry) addFirstTopics(entries map[string]entry) (added []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	topics := *r.firstTopics.Load()
-	for f := range entries {
+	var unknown []string
+	for f, e := range entries {
 		if topics[f] == nil {
+			unknown = append(unknown, f)
+		}
+		if topics[f] == nil || (e.owned && !topics[f].owned.Load()) {
 			added = append(added, f)
 		}
 	}
-	if len(added) > 0 {
+	if len(unknown) > 0 {
 		topics = maps.Clone(topics)
-		for _, f := range added {
+		for _, f := range unknown {
 			topics[f] = &firstLevel{}
 		}
-		r.count.Add(int32(len(added)))
+		r.count.Add(int32(len(unknown)))
 		r.firstTopics.Store(&topics)
 	}
 	for f, e := range entries {
-		if first := topics[f]; e.at > first.newest.at {
+		first := topics[f]
+		if e.supersedes(first.newest) && (e.owned || !first.owned.Load()) {
 			first.newest = e
-			first.registered.Store(true)
+			first.owned.Store(e.owned)
+			first.registered.Store(first.registered.Load() || e.at > 0)
 		}
 	}
 	return added
@@ -366,10 +404,7 @@ func (r *Registry) addFirstTopics(entries map[string]entry) (added []string) {
 
 // P2PTopics returns the RocketMQ topics that the pseudo-filter store.P2P covers.
 func (r *Registry) P2PTopics() []string {
-	list := slices.Clone(r.opts.StaticFirstTopics)
-	if listed := r.listed.Load(); listed != nil {
-		list = append(list, *listed...)
-	}
+	list := slices.Concat(r.Static(), *r.consumed.Load())
 	// The default topic is consumed whenever any other topic is.
 	if d := r.opts.DefaultTopic; d != "" && len(list) > 0 {
 		list = append(list, d)

@@ -45,7 +45,7 @@ func TestTopicThatExists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
 		p.AddTopic("f", 5)
-		s := openNode(t, p.Server.Addr(), nodeOptions{TopicQueues: 3})
+		s := openNode(t, p.Server.Addr(), nodeOptions{TopicQueues: 3, StaticFirstTopics: []string{"f"}})
 		selectedTopic(t, s, "f/a")
 		if n := len(s.cluster.KnownTopic("f").Writable()); n != 5 {
 			t.Errorf("%d queues, want the original 5", n)
@@ -74,13 +74,13 @@ func TestDefaultTopic(t *testing.T) {
 			}
 		}
 		asked := p.RequestCount[testkit.CodeGetRoute].Load()
-		for i := range 100 {
-			if got := selectedTopic(t, s, fmt.Sprintf("device-%d/x", i)); got != "MQTT_DEFAULT" {
+		for i := range 1000 {
+			if got := selectedTopic(t, s, fmt.Sprintf("device-%d/x", i%100)); got != "MQTT_DEFAULT" {
 				t.Fatalf("a first-level topic beyond the limit goes to topic %s", got)
 			}
 		}
-		// Allow for background route refreshes.
-		if n := p.RequestCount[testkit.CodeGetRoute].Load() - asked; n > 20 {
+		// Each name is looked up once, because it could be an application's topic.
+		if n := p.RequestCount[testkit.CodeGetRoute].Load() - asked; n > 100 {
 			t.Errorf("%d routes were requested", n)
 		}
 	})
@@ -107,7 +107,7 @@ func TestCreationDenied(t *testing.T) {
 		p.AddTopic("MQTT_DEFAULT", 2)
 		p.AddTopic("there", 2)
 		p.Deny(testkit.CodeCreateTopic, "")
-		s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
+		s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", StaticFirstTopics: []string{"there"}})
 		for range 10 {
 			if got := selectedTopic(t, s, "f/x"); got != "MQTT_DEFAULT" {
 				t.Errorf("f/x goes to topic %s", got)
@@ -136,14 +136,14 @@ func TestCreationDenied(t *testing.T) {
 	})
 }
 
-// An account that may only fetch routes can still use existing topics.
+// An account that may only fetch routes can still use listed topics.
 func TestListOfBrokersDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
 		p.AddTopic("MQTT_DEFAULT", 2)
 		p.AddTopic("there", 2)
 		p.Deny(testkit.CodeGetClusterInfo, "")
-		s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
+		s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", StaticFirstTopics: []string{"there"}})
 		for topic, want := range map[string]string{"there/x": "there", "f/x": "MQTT_DEFAULT", "broker-a/x": "MQTT_DEFAULT"} {
 			if got := selectedTopic(t, s, topic); got != want {
 				t.Errorf("%s goes to topic %s", topic, got)
@@ -174,20 +174,20 @@ func TestRefusalsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testkit.StartPeer(t)
 		s := openNode(t, p.Server.Addr(), nodeOptions{})
-		for i := range 3 * refusalShards * maxRefusalsPerShard {
+		for i := range 3 * nameSetShards * maxNamesPerShard {
 			s.noteRefused(fmt.Sprintf("f%d", i), cluster.ErrRefused)
 		}
 		total := 0
-		for i := range s.refused {
-			total += len(*s.refused[i].Load())
+		for i := range s.refused.shards {
+			total += len(s.refused.shards[i].Load().until)
 		}
-		if total > refusalShards*maxRefusalsPerShard {
+		if total > nameSetShards*maxNamesPerShard {
 			t.Errorf("%d refusals are remembered", total)
 		}
-		if !s.isRefused("never-asked") {
+		if !s.refused.has("never-asked") {
 			t.Error("creation is still attempted although the table of refusals is full")
 		}
-		if s.refusalShard("x").Load() == nil {
+		if s.refused.shardOf("x").Load() == nil {
 			t.Error("not all shards are used")
 		}
 	})

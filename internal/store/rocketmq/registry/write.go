@@ -24,6 +24,10 @@ import (
 // holds a note, or how many copies of it exist.
 const (
 	firstLevelTag = "MQTT_SYS"
+	// listedTag takes its place for a topic that is only listed (belong.go). Such a note grants
+	// nothing. It keeps the name, without which the positions of sessions could not be resolved
+	// once the topic has been removed from the list.
+	listedTag = "MQTT_SYS_LISTED"
 
 	// How long writes are suspended after access control denies a write.
 	writeSuspension = 10 * time.Minute
@@ -72,13 +76,39 @@ func (n *noteState) init() {
 type entry struct {
 	at    int64 // store time in Unix milliseconds; 0 if it was never stored
 	queue store.Queue
+	owned bool // whether the note has firstLevelTag
 }
 
-// register registers a first-level topic and reports whether it was previously unknown. If access
-// control denies the write, the topic becomes known only on this node.
+// supersedes reports whether e says more than other, or else is newer.
+func (e entry) supersedes(other entry) bool {
+	if e.owned != other.owned {
+		return e.owned
+	}
+	return e.at > other.at
+}
+
+// isOwned reports whether f has the mark, or a note with firstLevelTag.
+func (r *Registry) isOwned(f string) bool {
+	known := (*r.firstTopics.Load())[f]
+	return (known != nil && known.owned.Load()) || r.isMarked(f)
+}
+
+// writeNote registers a first-level topic in q.
+func (r *Registry) writeNote(ctx context.Context, q *cluster.Queue, f string) (entry, error) {
+	e, tag := entry{at: time.Now().UnixMilli(), queue: q.Key, owned: r.isOwned(f)}, listedTag
+	if e.owned {
+		tag = firstLevelTag
+	}
+	_, err := r.Notes.Write(ctx, q, tag, []byte(f))
+	return e, err
+}
+
+// register registers a first-level topic that belongs to MQTT, and reports whether that is news.
+// If access control denies the write, the topic becomes known only on this node.
 func (r *Registry) register(ctx context.Context, f string) (isNew bool, err error) {
 	known := (*r.firstTopics.Load())[f]
-	if known != nil && r.newestOf(known).at > 0 {
+	owned := r.isOwned(f)
+	if known != nil && r.newestOf(known).at > 0 && known.owned.Load() == owned {
 		return false, nil
 	}
 	e := entry{}
@@ -90,6 +120,7 @@ func (r *Registry) register(ctx context.Context, f string) (isNew bool, err erro
 			return false, fmt.Errorf("failed to register %q in topic %s: %w", f, r.topic, err)
 		}
 	}
+	e.owned = e.owned || owned
 	return len(r.addFirstTopics(map[string]entry{f: e})) > 0, nil
 }
 
@@ -138,8 +169,7 @@ func (r *Registry) tryBrokers(ctx context.Context, t *cluster.Topic, f string) (
 	rand.Shuffle(len(queues), func(i, j int) { queues[i], queues[j] = queues[j], queues[i] })
 	var worst error
 	for _, q := range queues {
-		e := entry{at: time.Now().UnixMilli(), queue: q.Key}
-		_, err := r.Notes.Write(ctx, q, firstLevelTag, []byte(f))
+		e, err := r.writeNote(ctx, q, f)
 		if err == nil {
 			return e, nil
 		}
@@ -187,8 +217,8 @@ func (r *Registry) renewFirstTopics(ctx context.Context) {
 func (r *Registry) needsRenewal(f *firstLevel) bool {
 	e := r.newestOf(f)
 	if e.at == 0 {
-		// A topic that meets neither condition is a static topic that has never been published to.
-		return f.own.Load() != nil || f.registered.Load()
+		// A topic that meets no condition is listed, and has never been used.
+		return f.owned.Load() || f.own.Load() != nil || f.registered.Load()
 	}
 	return r.IsOld(e.queue, e.at)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/sessionlog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -49,7 +50,7 @@ func (k *Keeper) checkSendable(m *store.Message) error {
 		return fmt.Errorf("publish to %.200q: payload of %d bytes, the limit is %d: %w",
 			m.Topic, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
 	}
-	if _, err := k.registry.SelectQueue(m.Topic); errors.Is(err, store.ErrTopic) {
+	if _, err := k.registry.SelectQueue(m.Topic); errors.Is(err, store.ErrTopic) || errors.Is(err, registry.ErrUndecided) {
 		return err
 	}
 	return k.producer.Encode(m, codec.WillKey("", 0), func(codec.Encoded, string) error { return nil })

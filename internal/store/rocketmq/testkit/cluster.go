@@ -30,6 +30,9 @@ type FakeCluster struct {
 
 	Mu     sync.Mutex     // guards the following fields
 	Topics map[string]int // number of queues of each topic on each broker
+	// Unmarked holds the topics that an application or version 0.8 has created. Nodes have created
+	// the others.
+	Unmarked map[string]bool
 	// KV config of the namespace LMQ; nil if the namespace does not exist.
 	KV          map[string]string
 	Version     string   // broker version; if it is empty, the brokers report none
@@ -88,7 +91,7 @@ type Sent struct {
 // StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
 // queues of every topic. It is stopped when the test ends.
 func StartFakeCluster(t testing.TB, brokers int, topics ...string) *FakeCluster {
-	f := &FakeCluster{Topics: map[string]int{}}
+	f := &FakeCluster{Topics: map[string]int{}, Unmarked: map[string]bool{}}
 	for _, topic := range topics {
 		f.Topics[topic] = 4
 	}
@@ -121,6 +124,20 @@ func (f *FakeCluster) Remove(b *FakeBroker) {
 	b.Server.Stop()
 }
 
+// AddUnmarked creates a topic with one queue on each broker, as an application would.
+func (f *FakeCluster) AddUnmarked(topic string) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Topics[topic], f.Unmarked[topic] = 1, true
+}
+
+func sysFlagOf(isUnmarked bool) int32 {
+	if isUnmarked {
+		return 0
+	}
+	return remoting.SysFlagMQTT
+}
+
 // handle serves the requests to the name server.
 func (f *FakeCluster) handle(r *remotingtest.Request) {
 	f.Mu.Lock()
@@ -129,7 +146,8 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 		queues = min(1, f.Topics[systemPrefix+"TOPIC"])
 	}
 	kv, err := json.Marshal(map[string]any{"table": f.KV})
-	listSystem := f.ListSystem
+	value, hasKey := f.KV[r.Fields["key"]]
+	listSystem, sysFlag := f.ListSystem, sysFlagOf(f.Unmarked[r.Fields["topic"]])
 	none := f.KV == nil || err != nil
 	brokers, override := f.Brokers, f.Address
 	f.Mu.Unlock()
@@ -156,8 +174,8 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 		datas = append(datas, data)
 		table = append(table, fmt.Sprintf("%q:%s", b.Name, data))
 		names = append(names, strconv.Quote(b.Name))
-		list = append(list, fmt.Sprintf(`{"brokerName":%q,"perm":%d,"readQueueNums":%d,"topicSysFlag":0,"writeQueueNums":%d}`,
-			b.Name, perm, queues, queues))
+		list = append(list, fmt.Sprintf(`{"brokerName":%q,"perm":%d,"readQueueNums":%d,"topicSysFlag":%d,"writeQueueNums":%d}`,
+			b.Name, perm, queues, sysFlag, queues))
 	}
 	switch {
 	case r.Code == 106:
@@ -167,7 +185,9 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerDatas":[%s],"queueDatas":[%s]}`, strings.Join(datas, ","), strings.Join(list, ",")))
 	case r.Code == 105:
 		r.Reply(17, "no route", nil, nil)
-	case r.Code == 219 && none: // GET_KVLIST_BY_NAMESPACE
+	case r.Code == 101 && hasKey: // GET_KV_CONFIG
+		r.Reply(0, "", map[string]string{"value": value}, nil)
+	case r.Code == 101, r.Code == 219 && none: // GET_KVLIST_BY_NAMESPACE
 		r.Reply(22, "no namespace", nil, nil)
 	case r.Code == 219:
 		r.Reply(0, "", nil, kv)
@@ -363,6 +383,17 @@ func (b *FakeBroker) TruncateQueue(end int, what string, n int, from int64) {
 		log = append(log, Sent{Payload: payload, Raw: e, At: from + int64(i)})
 	}
 	b.Log["t/0"] = log
+}
+
+// Produce stores a message of an application in queue 0 of a topic.
+func (b *FakeBroker) Produce(topic, mqttTopic, payload string) {
+	defer b.AnswerPulls()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	e := message.BatchEntry{
+		Body: []byte(payload), Properties: []byte(codec.PropUniqKey + "\x01" + payload + "\x02mqttTopic\x01" + mqttTopic + "\x02"),
+	}
+	b.Log[topic+"/0"] = append(b.Log[topic+"/0"], Sent{Payload: payload, Raw: e, At: time.Now().UnixMilli()})
 }
 
 // ServeAt makes the name server list s as the broker's address from now on.

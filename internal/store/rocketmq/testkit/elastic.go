@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -32,8 +33,9 @@ type ElasticCluster struct {
 // ElasticBroker is a broker of an ElasticCluster.
 type ElasticBroker struct {
 	*FakeBroker
-	Topics  map[string]int // number of queues; a test may set it before a node starts
-	drained bool
+	Topics   map[string]int  // number of queues; a test may set it before a node starts
+	unmarked map[string]bool // the topics that were created without remoting.SysFlagMQTT
+	drained  bool
 }
 
 // Listen implements remotingtest.Network.
@@ -52,7 +54,7 @@ func StartElasticCluster(t *testing.T, brokers ...string) *ElasticCluster {
 
 // Add starts an empty broker.
 func (m *ElasticCluster) Add(name string) *ElasticBroker {
-	b := &ElasticBroker{Topics: map[string]int{}}
+	b := &ElasticBroker{Topics: map[string]int{}, unmarked: map[string]bool{}}
 	b.FakeBroker = &FakeBroker{Cluster: new(FakeCluster), Name: name, Log: map[string][]Sent{}}
 	b.Server = remotingtest.Start(m, func(r *remotingtest.Request) {
 		if hook := m.hook.Load(); (hook == nil || *hook == nil || !(*hook)(b, r)) && !m.serveTopics(b, r) {
@@ -90,14 +92,16 @@ func (m *ElasticCluster) serveTopics(b *ElasticBroker, r *remotingtest.Request) 
 	const codeTopicConfig, codeSendBatch = 351, 320
 	name := cmp.Or(r.Fields["topic"], r.Fields["b"])
 	m.mu.Lock()
-	if r.Code == CodeCreateTopic {
+	if r.Code == CodeCreateTopic && !strings.Contains(name, "?") { // see DeniesNewTopics
 		b.Topics[name], _ = strconv.Atoi(r.Fields["readQueueNums"])
+		b.unmarked[name] = r.Fields["topicSysFlag"] == "0"
 	}
-	queues := b.Topics[name]
+	queues, sysFlag := b.Topics[name], sysFlagOf(b.unmarked[name])
 	m.mu.Unlock()
 	switch {
 	case r.Code == CodeCreateTopic, r.Code == codeTopicConfig && queues > 0:
-		r.Reply(0, "", nil, fmt.Appendf(nil, `{"topicName":%q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6}`, name, queues))
+		r.Reply(0, "", nil, fmt.Appendf(nil,
+			`{"topicName":%q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6,"topicSysFlag":%d}`, name, queues, sysFlag))
 	case queues == 0 && (r.Code == CodeSend || r.Code == codeSendBatch || r.Code == CodePull):
 		r.Reply(remoting.CodeTopicNotExist, "no topic", nil, nil)
 	default:
@@ -119,7 +123,10 @@ func (m *ElasticCluster) serveRoute(r *remotingtest.Request) {
 				perm = 4
 			}
 			brokers = append(brokers, data)
-			queues = append(queues, object{"brokerName": name, "perm": perm, "readQueueNums": n, "writeQueueNums": n})
+			queues = append(queues, object{
+				"brokerName": name, "perm": perm, "readQueueNums": n, "writeQueueNums": n,
+				"topicSysFlag": sysFlagOf(b.unmarked[r.Fields["topic"]]),
+			})
 		}
 	}
 	m.mu.Unlock()

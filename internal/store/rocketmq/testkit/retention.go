@@ -19,3 +19,13 @@ func (b *FakeBroker) Expire(before time.Time) (bytes map[string]int64) {
 	}
 	return bytes
 }
+
+// Trim makes all current messages of one queue unreadable. key has the form topic/queue.
+func (b *FakeBroker) Trim(key string) {
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	if b.first == nil {
+		b.first = map[string]int{}
+	}
+	b.first[key] = len(b.Log[key])
+}
