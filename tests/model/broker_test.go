@@ -146,6 +146,9 @@ func (b *broker) breakRocketMQ(s step) {
 	case s.has("channel"):
 		b.breakChannel(s)
 		return
+	case s.has("unlisted"):
+		b.unlistTopic()
+		return
 	case s.has("lag"):
 		slowDown := func(delay time.Duration) { b.rocketmq.cluster.SlowDownReaders("MQTT_SYS_RETAINED", delay) }
 		slowDown(4 * time.Second)

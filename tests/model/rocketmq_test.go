@@ -24,6 +24,7 @@ type rocketMQ struct {
 	cluster  *testkit.FakeCluster
 	failover string
 	channel  channel
+	listed   string // staticFirstTopics
 
 	hasRetired bool // one of the two brokers is read-only or gone
 }
@@ -42,6 +43,9 @@ func startRocketMQ(w *world) *rocketMQ {
 	if w.hasUsers {
 		r.cluster.Topics[usersTopic] = 1
 	}
+	if w.setup.has("foreign") {
+		r.addForeignTopics()
+	}
 	if w.setup.has("pinned") {
 		r.failover = "never"
 	}
@@ -55,7 +59,7 @@ func startRocketMQ(w *world) *rocketMQ {
 func (r *rocketMQ) settings(nodeName string) []string {
 	return []string{
 		"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=" + nodeName,
-		"nodeTimeout=" + nodeTimeout.String(), "queueFailover=" + r.failover,
+		"nodeTimeout=" + nodeTimeout.String(), "queueFailover=" + r.failover, "staticFirstTopics=" + r.listed,
 	}
 }
 
