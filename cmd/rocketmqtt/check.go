@@ -68,7 +68,7 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		werr = writeSurvey(stdout, cfg)
 	}
 	if werr == nil && err == nil && cfg.Store.Type == config.StoreRocketMQ {
-		werr = writeRetention(stdout, cfg)
+		werr = writeRocketMQWarnings(stdout, cfg)
 	}
 	if werr != nil {
 		printError(stderr, werr)
@@ -95,6 +95,9 @@ func (c *checkCommand) translate(l loaded, err error, stdout, stderr io.Writer) 
 	if err != nil {
 		printError(stderr, err)
 		return exitUsage
+	}
+	if werr == nil && l.cfg.Store.Type == config.StoreRocketMQ {
+		werr = writeRocketMQWarnings(stderr, l.cfg) // the output has to stay a valid conf file
 	}
 	if werr == nil && c.Save != "" {
 		werr = saveTranslation(c.Save, l.translation)
@@ -141,12 +144,13 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 	return err
 }
 
-// writeRetention warns if sessions can outlive their messages on RocketMQ.
-func writeRetention(w io.Writer, cfg *config.Config) error {
+// writeRocketMQWarnings warns if sessions can outlive their messages on RocketMQ, or if clients can
+// get no topic there.
+func writeRocketMQWarnings(w io.Writer, cfg *config.Config) error {
 	const timeout = 2 * time.Second // short, because RocketMQ may not be running
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for _, f := range doctor.ExamineRetention(ctx, cfg) {
+	for _, f := range doctor.ExamineSettings(ctx, cfg) {
 		if _, err := fmt.Fprintf(w, "\nWarning: %s\n  %s\n", f.Text, f.Hint); err != nil {
 			return err
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -96,9 +95,6 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 		}
 		n.store = n.embedded
 		n.acceptHoles()
-		if err := backup.AfterRestore(n.cfg.Store.DataDir, n.embedded.NoteRollback); err != nil {
-			return fmt.Errorf("finish the restore: %w", err)
-		}
 	}
 	if err := n.openLists(); err != nil {
 		return err
@@ -106,7 +102,7 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 	if n.embedded != nil {
 		n.bans.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
 		n.users.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
-		return nil
+		return n.finishRestore(ctx)
 	}
 	if len(n.cfg.RocketMQ.StaticFirstTopics) == 0 {
 		n.log.Info("staticFirstTopics is not set; topics are consumed on demand")

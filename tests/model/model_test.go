@@ -129,7 +129,8 @@ func shortScripts() (paths []string) {
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
 		programs-standalone programs-storm purge queue-limit-disk repair-keeps-intact-messages
 		replay-across-hole restore-releases-packet-ids rewind-standalone subscribe-during-outage
-		topic-only-on-retired-broker users-standalone webhook-crash-standalone`) {
+		topic-only-on-retired-broker unlisted-topic-keeps-backlog users-standalone
+		webhook-crash-standalone`) {
 		paths = append(paths, filepath.Join("testdata", name+".txt"))
 	}
 	return paths

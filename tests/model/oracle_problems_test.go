@@ -77,6 +77,9 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 		"RocketMQUnavailable", "RocketMQNameServersDown", "RocketMQDiskFull",
 		"RocketMQBrokerUnavailable", "RocketMQBrokerUnreachable", "RocketMQBrokerFailed":
 		return local.clustered && local.outages.overlaps(now)
+	case "RocketMQTopicRefused": // every fault "unlisted" also asks for pay
+		const refusedTopicHold = 10*time.Minute + sampling
+		return o.setup.has("foreign") && local.unreachable.overlaps(last(refusedTopicHold))
 	case "SystemLogLagging":
 		return local.slowViews.overlaps(now)
 	case "RocketMQLessDurable":

@@ -46,6 +46,7 @@ import (
 //	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq [reads]                make RocketMQ unreachable, or only its messages unreadable
 //	break-rocketmq lag                    make the views of the retained messages fall behind
+//	break-rocketmq unlisted               with "world foreign", remove b from staticFirstTopics
 //	break-rocketmq channel [for=SECONDS]  store the frames between the nodes that late
 //	break-rocketmq channel denied         withdraw the rights to their topic
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late

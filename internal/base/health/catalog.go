@@ -197,7 +197,6 @@ var (
 		Hint: "check this machine's clock; if it is right, use the previous certificate until then",
 	})
 
-	InsecureConfiguration = Configuration.declare(Kind{Name: "InsecureConfiguration"})
 	TokenKeysUnavailable  = Configuration.declare(Kind{
 		Name: "TokenKeysUnavailable",
 		Hint: "check the URL and the provider; until a fetch succeeds, keys that the provider has withdrawn remain valid",

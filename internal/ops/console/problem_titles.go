@@ -46,7 +46,6 @@ var problemTitles = map[string]string{
 	health.ConfigurationNotReloaded.Name: "The changed configuration is not in effect",
 	health.RestartRequired.Name:          "Changed settings need a restart",
 	health.SettingsDiffer.Name:           "The nodes have different settings",
-	health.InsecureConfiguration.Name:    "A setting is insecure",
 	health.TokenKeysUnavailable.Name:     "The keys for tokens cannot be fetched",
 	health.CertificateExpiring.Name:      "A certificate expires soon",
 	health.CertificateExpired.Name:       "A certificate has expired",
