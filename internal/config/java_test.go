@@ -93,6 +93,15 @@ func javaTable() []javaKey {
 		{ConnectConf, "enableSubscriptionIdentifier", "false", isIgnored},
 		{ConnectConf, "topicAliasMaximum", "10", "32"},
 		{ConnectConf, "serverReceiveMaximum", "32767", "1024"}, // limits the memory per client
+
+		// The releases 1.0.0 and 1.0.1, and earlier commits of the branches.
+		{ConnectConf, "nettySelectThreadNum", "1", isIgnored},
+		{MetaConf, "clusterName", "", isIgnored},
+		{MetaConf, "dbPath", "", isIgnored},
+		{MetaConf, "raftDataPath", "", isIgnored},
+		{MetaConf, "raftGroupNum", "", isIgnored},
+		{MetaConf, "maxRetainedMessageNum", "", isIgnored},
+		{MetaConf, "limitRetainedMessageCount", "", isIgnored},
 	}
 }
 

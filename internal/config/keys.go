@@ -461,6 +461,11 @@ func javaKeys() []Key {
 	add(ignored(ServiceConf, "the Java proxy's consumer has no equivalent here", "threadNum", "pullBatch"))
 	add(ignored(MetaConf, "there is no meta service", "selfAddress", "membersAddress", "allNodeAddress", "raftNodePort", "metaPort",
 		"electionTimeoutMs", "snapshotIntervalSecs", "raftServiceName", "scanNum"))
+
+	// Only the releases 1.0.0 and 1.0.1, or commits around them, have these keys.
+	add(ignored(ConnectConf, "thread counts are not configurable; the Go runtime uses all CPUs", "nettySelectThreadNum"))
+	add(ignored(MetaConf, "there is no meta service", "clusterName", "dbPath", "raftDataPath", "raftGroupNum"))
+	add(ignored(MetaConf, "controlled by maxRetainedTopicNum", "maxRetainedMessageNum", "limitRetainedMessageCount"))
 	return all
 }
 

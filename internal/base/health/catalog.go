@@ -197,7 +197,7 @@ var (
 		Hint: "check this machine's clock; if it is right, use the previous certificate until then",
 	})
 
-	TokenKeysUnavailable  = Configuration.declare(Kind{
+	TokenKeysUnavailable = Configuration.declare(Kind{
 		Name: "TokenKeysUnavailable",
 		Hint: "check the URL and the provider; until a fetch succeeds, keys that the provider has withdrawn remain valid",
 	})
