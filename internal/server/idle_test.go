@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	idleAddr  = "ROCKETMQTT_TEST_IDLE_ADDR" // set in the child process that runs the clients
-	idleCount = "ROCKETMQTT_TEST_IDLE_COUNT"
+	idleAddr  = "TEST_ROCKETMQTT_IDLE_ADDR" // set in the child process that runs the clients
+	idleCount = "TEST_ROCKETMQTT_IDLE_COUNT"
 )
 
 // idleClients opens connections, prints "connected", and keeps them open until standard input is

@@ -12,10 +12,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// queues is the number of queues in the tests' stores. Set ROCKETMQTT_SESSION_QUEUES=1 to use the
+// queues is the number of queues in the tests' stores. Set TEST_SESSION_QUEUES=1 to use the
 // embedded store's single queue.
 var queues = func() store.Queue {
-	if os.Getenv("ROCKETMQTT_SESSION_QUEUES") == "1" {
+	if os.Getenv("TEST_SESSION_QUEUES") == "1" {
 		return 1
 	}
 	return severalQueues
@@ -23,7 +23,7 @@ var queues = func() store.Queue {
 
 const severalQueues = 3
 
-// useSeveralQueues overrides ROCKETMQTT_SESSION_QUEUES for a test that is about the interplay of
+// useSeveralQueues overrides TEST_SESSION_QUEUES for a test that is about the interplay of
 // queues. The test must not be parallel.
 func useSeveralQueues(t *testing.T) {
 	configured := queues

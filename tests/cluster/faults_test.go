@@ -15,7 +15,7 @@ import (
 )
 
 // A fleet goes through faults in random order, with the default timeouts, and must then get full
-// service. ROCKETMQTT_TEST_SCALE=2 is enough for every kind of fault to occur.
+// service. TEST_ROCKETMQTT_SCALE=2 is enough for every kind of fault to occur.
 func TestRandomFaults(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	s := startSite(t, 32)

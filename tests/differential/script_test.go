@@ -10,8 +10,8 @@
 // are not needed to reproduce it, and prints the minimized script with the packets from both
 // brokers.
 //
-//	ROCKETMQTT_TEST_SCALE=100 go test ./tests/differential -timeout 1h   # 1,000 scripts
-//	ROCKETMQTT_TEST_SEED=17 go test ./tests/differential                 # start at this seed
+//	TEST_ROCKETMQTT_SCALE=100 go test ./tests/differential -timeout 1h   # 1,000 scripts
+//	TEST_ROCKETMQTT_SEED=17 go test ./tests/differential                 # start at this seed
 package differential
 
 import (

@@ -171,7 +171,7 @@ func TestPasswordQueueRefusesNobody(t *testing.T) {
 }
 
 // A whole fleet reconnects at once, each device with its own credentials, and all devices are
-// eventually accepted. They retry only after a closed connection. ROCKETMQTT_TEST_SCALE multiplies
+// eventually accepted. They retry only after a closed connection. TEST_ROCKETMQTT_SCALE multiplies
 // the iteration count of the password hash.
 func TestFleetLogsIn(t *testing.T) {
 	const devices = 1500

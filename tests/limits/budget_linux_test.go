@@ -117,7 +117,7 @@ func manyTopics(addr string, topics int, published func()) error {
 }
 
 // The peak of resident memory stays below memoryLimit under each load, and under all of them
-// together. With ROCKETMQTT_TEST_NAMESRV, the test runs on that RocketMQ.
+// together. With TEST_ROCKETMQTT_NAMESRV, the test runs on that RocketMQ.
 func TestMemoryLimit(t *testing.T) {
 	if testutil.Long {
 		for _, l := range loads {

@@ -379,7 +379,7 @@ func simulate(t *testing.T, seed uint64, total *simTotal) {
 	if failure != "" {
 		total.failed++
 		t.Errorf(
-			"seed %d, step %d: %s\n%s\nto reproduce: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/sessionlog -run 'TestSimulation$'",
+			"seed %d, step %d: %s\n%s\nto reproduce: TEST_ROCKETMQTT_SEED=%d go test ./internal/store/sessionlog -run 'TestSimulation$'",
 			seed, s.steps, failure, s.trace.format(failure), seed)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // ClusterEnv names the environment variable that holds the directory of a cluster run by another
 // process (see Cluster.Serve). If it is set, Shared uses that cluster.
-const ClusterEnv = "ROCKETMQTT_TEST_CLUSTER"
+const ClusterEnv = "TEST_ROCKETMQTT_CLUSTER"
 
 const socketName = "control.sock"
 

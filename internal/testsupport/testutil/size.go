@@ -11,10 +11,10 @@ import (
 // Environment variables that control the tests.
 const (
 	// ScaleEnv multiplies the size of every workload: clients, messages, kills, seeds.
-	ScaleEnv = "ROCKETMQTT_TEST_SCALE"
+	ScaleEnv = "TEST_ROCKETMQTT_SCALE"
 	// SeedEnv sets the seed of every randomized test, to reproduce a failure. With the value
 	// NewSeeds, each test draws its own.
-	SeedEnv = "ROCKETMQTT_TEST_SEED"
+	SeedEnv = "TEST_ROCKETMQTT_SEED"
 )
 
 // NewSeeds is the value of SeedEnv in "make search". No other suite draws seeds, so that a change

@@ -33,12 +33,12 @@ const (
 
 // KindEnv names the environment variable that selects the broker that Start runs. Set it to
 // "mosquitto" to validate a new test against an independent broker.
-const KindEnv = "ROCKETMQTT_TEST_BROKER"
+const KindEnv = "TEST_ROCKETMQTT_BROKER"
 
 // NamesrvEnv names the environment variable that holds the address of a RocketMQ name server. If it
 // is set, every rocketmqtt in every suite runs on that RocketMQ. Tests of retained messages, will
 // messages, the embedded log and its quotas fail in that mode.
-const NamesrvEnv = "ROCKETMQTT_TEST_NAMESRV"
+const NamesrvEnv = "TEST_ROCKETMQTT_NAMESRV"
 
 const (
 	startTimeout = 90 * time.Second

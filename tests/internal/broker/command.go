@@ -88,7 +88,7 @@ func (b *Broker) command(subcommand ...string) (*exec.Cmd, error) {
 		bin = "/bin/sh"
 	}
 	cmd := exec.CommandContext(context.Background(), bin, args...)
-	// these variables are meant for the tests
+	// The variables of the developer's own broker must not reach this one.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ROCKETMQTT_") })
 	// by default the race detector sleeps for a second at exit
 	cmd.Env = append(cmd.Env, "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
