@@ -25,8 +25,8 @@ type Options struct {
 	// the broker uses a temporary directory and removes it at shutdown.
 	Dir string
 	// Set holds configuration keys as listed in docs/reference/configuration.md, such as
-	// {"mqttPort": "1883"}. An empty value selects the default. Conf files and environment variables
-	// are not read.
+	// {"mqttPort": "1883"}. An empty value selects the default. Conf files and environment
+	// variables are not read.
 	Set map[string]string
 	// Log receives the broker's log. If it is nil, the log is discarded.
 	Log *slog.Logger

@@ -150,7 +150,7 @@ func writeRocketMQWarnings(w io.Writer, cfg *config.Config) error {
 	const timeout = 2 * time.Second // short, because RocketMQ may not be running
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for _, f := range doctor.ExamineSettings(ctx, cfg) {
+	for _, f := range doctor.ExamineStorage(ctx, cfg) {
 		if _, err := fmt.Fprintf(w, "\nWarning: %s\n  %s\n", f.Text, f.Hint); err != nil {
 			return err
 		}

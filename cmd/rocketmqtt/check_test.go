@@ -14,7 +14,7 @@ func TestEveryFormOfCheckShowsWarnings(t *testing.T) {
 	dir, native := t.TempDir(), t.TempDir()
 	cert, key := certtest.SelfSigned(t, "broker", certtest.DaysLeft(-1, 30)).Files()
 	passwords := certtest.Write(t, dir, "passwords", "no colon\n")
-	acl := certtest.Write(t, dir, "acl", "topic readwrite #\ntopic read locks/#\n")
+	acl := certtest.Write(t, dir, "acl", "topic readwrite #\ntopic read news/*\n")
 	consoleUsers := certtest.Write(t, dir, "operators", "# none\n")
 	certtest.Write(t, native, "service.conf", filepath.ToSlash(strings.Join([]string{
 		"passwordFile=" + passwords, "aclFile=" + acl, "enableTlsServer=true", "sslServerCertFile=" + cert, "sslServerKeyFile=" + key,
@@ -22,7 +22,7 @@ func TestEveryFormOfCheckShowsWarnings(t *testing.T) {
 	mosquittoConf := certtest.Write(t, dir, "mosquitto.conf", strings.Join([]string{
 		"password_file " + passwords, "acl_file " + acl, "listener 8883", "certfile " + cert, "keyfile " + key,
 	}, "\n"))
-	warnings := []string{"the line is ignored", "read has no effect", "operators has no users", "expired on"}
+	warnings := []string{"the line is ignored", "is not a wildcard", "operators has no users", "expired on"}
 
 	for _, c := range []struct {
 		flags                     string
@@ -51,13 +51,13 @@ func TestEveryFormOfCheckShowsWarnings(t *testing.T) {
 
 // Scripts read the answer from standard output. An error does not hide the warnings.
 func TestCheckTopicWarnsOnStandardError(t *testing.T) {
-	acl := certtest.Write(t, t.TempDir(), "acl", "topic readwrite #\ntopic read locks/#\n")
+	acl := certtest.Write(t, t.TempDir(), "acl", "topic readwrite #\ntopic read news/*\n")
 	for setting, answer := range map[string]string{"maxConn=7": "subscribe yes, acl:1\n", "passwordFile=absent": ""} {
 		var stdout, stderr bytes.Buffer
 		cmd := rocketmqtt(t, "check", "--set", "aclFile="+acl, "--set", setting, "--topic", "a/#")
 		cmd.Stdout, cmd.Stderr = &stdout, &stderr
 		_ = cmd.Run() // the test above checks the exit status
-		if stdout.String() != answer || !strings.Contains(stderr.String(), "read has no effect") {
+		if stdout.String() != answer || !strings.Contains(stderr.String(), "is not a wildcard") {
 			t.Errorf("%s: stdout:\n%s\nstderr:\n%s", setting, &stdout, &stderr)
 		}
 	}

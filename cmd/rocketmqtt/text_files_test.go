@@ -33,7 +33,7 @@ func TestCheckNamesWhatAnEditorDid(t *testing.T) {
 		{"passwordFile", "# users\rann:x\r", 0, "file:1: a lone carriage return"},
 		{"consoleUsers", "# users\rann:x\r", 0, "file:1: a lone carriage return"},
 		{"consoleUsers", "ann:x\rbob:x\r", exitUsage, "file:1: a lone carriage return"},
-		{"aclFile", "topic readwrite #\ntopic read locks/#\n", 0, `file:2: "locks/#": read has no effect`},
+		{"aclFile", "topic readwrite #\ntopic read locks/#\n", exitUsage, `file:2: "locks/#": read has no effect`},
 		{"jwtSecretFile", fromPowerShell(rand.Text() + "\n"), 0, "is in UTF-16"},
 		{"jwtKeyFile", fromPowerShell(cert), 0, "jwtKeyFile"},
 		{"jwtKeyFile", "\ufeff" + cert + cert, 0, "file:1: the PEM block cannot be read: the line begins with an invisible"},

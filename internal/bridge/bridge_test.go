@@ -291,9 +291,13 @@ func TestTransports(t *testing.T) {
 		{"wss://127.0.0.1:" + wss + "/mqtt?token=hush", ".insecure=false", "cannot validate certificate for 127.0.0.1"},
 		{"mqtts://127.0.0.1:" + tls, ".caFile=" + clientCert, "unknown authority (add the CA"},
 	} {
-		edge := newBroker(t).start(".address="+c.address, ".topics=t out 1",
-			".insecure="+strconv.FormatBool(strings.HasPrefix(c.address, "mqtts")),
-			".caFile="+serverCert, ".certFile="+clientCert, ".keyFile="+clientKey, c.setting)
+		settings := []string{
+			".address=" + c.address, ".topics=t out 1", ".insecure=" + strconv.FormatBool(strings.HasPrefix(c.address, "mqtts")),
+		}
+		if !strings.HasPrefix(c.address, "ws:") {
+			settings = append(settings, ".caFile="+serverCert, ".certFile="+clientCert, ".keyFile="+clientKey)
+		}
+		edge := newBroker(t).start(append(settings, c.setting)...)
 		if c.problem == "" {
 			edge.client("device").Publish("t", c.address, 1)
 			sub.ReceiveMessage("t", c.address, 1)

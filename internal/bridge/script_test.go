@@ -111,7 +111,7 @@ func TestUnacceptableIncomingMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testutil.AllowRaces(t)
 		s := newScript(t)
-		edge := s.edge(".topics=# in 1; $SYS/# in 1", "maxPacketSizeInByte=1024", "receiveMaximum=2")
+		edge := s.edge(".topics=# in 1; $SYS/# in 1", "maxPacketSizeInByte=1024")
 		sub := edge.subscriber("sub", "#")
 		p := s.accept(&mqtt.Connack{})
 		p.grantSubscription(mqtt.GrantedQoS1)

@@ -29,7 +29,9 @@ func authKeys() []Key {
 				"as PEM or as a JSON Web Key Set. A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.JWT.KeysURL },
 			"URL of an identity provider's JSON Web Key Set. It is fetched every jwtKeysRefresh, "+
-				"and whenever a token refers to an unknown key. It requires aud, or another claim than iss, in jwtClaims.", secretURL),
+				"and whenever a token refers to an unknown key. It requires aud, or another claim than iss, in jwtClaims. "+
+				"Only aud suffices for the shared keys of Entra ID, Google, Firebase, Apple, Facebook, GitHub Actions and gitlab.com.",
+			secretURL),
 		key(ServiceConf, "jwtKeysRefresh", "5m", durations(time.Second, 24*time.Hour, false),
 			func(c *Config) *time.Duration { return &c.JWT.KeysRefresh },
 			"How often jwtKeysUrl is fetched. Clients whose signing key is no longer in the set are then disconnected."),

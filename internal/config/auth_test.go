@@ -101,7 +101,7 @@ func TestAuthWarnings(t *testing.T) {
 		"secretKey (--set) have no effect because login": {"login=file", "passwordFile=empty", "username=u", "secretKey=k"},
 		"can read passwords":                             {"httpLoginUrl=http://login.example/x"},
 		"substitute their own keys":                      {"jwtKeysUrl=http://login.example/x", "jwtClaims=client_id=a"},
-		"does not check iss":                             {"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt"},
+		"does not check iss":                             {"jwtKeysUrl=https://login.microsoftonline.com/keys", "jwtClaims=aud=mqtt"},
 		"header 1 has an unsupported placeholder":        {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
 	} {
 		_, r := mustLoad(t, Options{ConfDir: conf, Set: set})

@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// By default, the console listens only on loopback unless it has users and TLS. Without users, it is
-// off if clients are restricted.
+// By default, the console listens only on loopback unless it has users and TLS. Without users, it
+// is off if clients are restricted.
 func TestConsole(t *testing.T) {
 	hash, err := auth.HashPassword("secret", 1)
 	if err != nil {

@@ -146,8 +146,8 @@ func (l *loader) checkHookEncryption() {
 	}
 }
 
-// rejectPlaintext rejects an address without TLS if one of the keys asks for TLS. A key is exempt if
-// it belongs to an address that a stronger source has replaced.
+// rejectPlaintext rejects an address without TLS if one of the keys asks for TLS. A key is exempt
+// if it belongs to an address that a stronger source has replaced.
 func (l *loader) rejectPlaintext(address, remedy string, keys ...string) {
 	isReplaced := slices.ContainsFunc(l.overridden, func(s override) bool { return s.key.Name == address })
 	for _, key := range keys {

@@ -145,7 +145,8 @@ func (l *loader) reportBlocked(all []blocked) {
 	for len(all) > 0 {
 		first := all[0]
 		var names, listeners []string
-		leavesOpen, from := false, first.key // from is the key whose source has the highest precedence
+		leavesOpen := false
+		from := first.key // the key whose source has the highest precedence
 		all = slices.DeleteFunc(all, func(b blocked) bool {
 			if b.key != first.key || !slices.Equal(b.lines, first.lines) || l.isDeliberate(b) != l.isDeliberate(first) {
 				return false

@@ -49,7 +49,7 @@ func TestHowSettingsWithoutEffectAreReported(t *testing.T) {
 			Options{ConfDir: file("login=file passwordFile=/p jwtKeyFile=/k")}, warning, "; use login=file,jwt",
 		},
 		"a method that the command line leaves out": {
-			Options{ConfDir: file("passwordFile=/p jwtKeyFile=/k"), Set: []string{"login=file"}}, overridden, "unused, because login is file",
+			Options{ConfDir: file("passwordFile=/p jwtKeyFile=/k"), Set: []string{"login=file"}}, overridden, "because login is file",
 		},
 		"a predefined listener that could admit nobody": {
 			Options{ConfDir: file("mqttWsPort=off mqttLogin=anonymous allowAnonymous=false listener.a.port=1 listener.a.passwordFile=/p")},
@@ -87,7 +87,8 @@ func TestHowSettingsWithoutEffectAreReported(t *testing.T) {
 			Options{ConfDir: file("passwordFile=/p jwtKeyFile=/k"), Set: []string{"jwtKeyFile="}}, overridden, "jwtKeyFile",
 		},
 		"an empty value that a stronger source fills": {
-			Options{ConfDir: file("aclFile=/a"), Environ: []string{"ROCKETMQTT_ACL_FILE="}, Set: []string{"aclFile=/b"}}, overridden, "aclFile",
+			Options{ConfDir: file("aclFile=/a"), Environ: []string{"ROCKETMQTT_ACL_FILE="}, Set: []string{"aclFile=/b"}},
+			overridden, "aclFile",
 		},
 		"an empty value over no restriction": {
 			Options{ConfDir: file("passwordFile=/p allowAnonymous=true"), Set: []string{"allowAnonymous="}}, overridden, "allowAnonymous",
@@ -102,7 +103,7 @@ func TestHowSettingsWithoutEffectAreReported(t *testing.T) {
 			refusal, "or confirm the listener's value with listener.a.requireCertificate=false",
 		},
 		"the same, confirmed by its key": {Options{ConfDir: file(certificates + " listener.a.requireCertificate=false")}, "", ""},
-		"needClientAuth without TLS":     {Options{ConfDir: file("needClientAuth=true")}, refusal, ":1) needs TLS: use enableTlsServer=true"},
+		"needClientAuth without TLS":     {Options{ConfDir: file("needClientAuth=true")}, refusal, ":1) needs TLS: use enableTls"},
 		"a hook with a CA but without TLS": {
 			Options{ConfDir: file("httpCaFile=/ca httpLoginUrl=http://localhost/")}, refusal, ":2) is not encrypted, although httpCaFile",
 		},

@@ -17,7 +17,8 @@ import (
 func restricts(k *Key, value string) bool {
 	const (
 		logins = "login mqtt*Login passwordFile jwtSecretFile jwtKeyFile jwtKeysUrl jwtClaims certificateUser username password " +
-			"secretKey httpLoginUrl httpLoginRecheck httpVhostUrl httpPreset http*Answer requiredClientIdPrefix consoleUsers consolePassword"
+			"secretKey httpLoginUrl httpLoginRecheck httpVhostUrl httpPreset http*Answer requiredClientIdPrefix " +
+			"consoleUsers consolePassword"
 		permissions = "aclFile bindClientId httpAclUrl httpResourceUrl"
 		addresses   = "bindAddress mqtt*BindAddress consoleAddress allowedOrigins socketMode"
 		encryption  = "sslCaCertFile sslCrlFile consoleCertFile rocketmqCaCertFile"

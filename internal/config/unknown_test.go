@@ -17,7 +17,7 @@ func TestUnknownKeysAreErrors(t *testing.T) {
 		"ROCKETMQTT_ACL_FILES: unknown key; did you mean ROCKETMQTT_ACL_FILE?": {Environ: []string{"ROCKETMQTT_ACL_FILES=/a"}},
 		"ROCKETMQTT_FIREWALL: unknown key; remove it":                          {Environ: []string{"ROCKETMQTT_FIREWALL="}},
 		`unknown key "onlyMyDevices"; remove it`:                               {Set: []string{"onlyMyDevices=true"}},
-		"a conf file has no sections":                                          {ConfDir: confDir(t, ServiceConf, "[listener.a]\naclFile=a")},
+		"a conf file has no sections":                                          {ConfDir: confDir(t, ServiceConf, "[listener.a]")},
 		"Then write secretKey=VALUE":                                           {Set: []string{"secretKye=s3cret"}},
 		"Then write consolePort=VALUE":                                         {Set: []string{"consolePost=s3cret"}},
 		`unknown key "********"`:                                               {Set: []string{"s3cretczNjcmV0=="}},

@@ -106,9 +106,9 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	return found
 }
 
-// ExamineSettings reports the brokers on which sessions can outlive their messages, and whether
+// ExamineStorage reports the brokers on which sessions can outlive their messages, and whether
 // clients can get a RocketMQ topic at all.
-func ExamineSettings(ctx context.Context, cfg *config.Config) []Finding {
+func ExamineStorage(ctx context.Context, cfg *config.Config) []Finding {
 	client, err := node.NewClient(cfg, health.NewTracker(nil), nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}

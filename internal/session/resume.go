@@ -89,7 +89,8 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 // rejoinGroups makes the client a connected member of the groups that its resumed session
 // subscribes to, unless it may no longer join them.
 func (c *Client) rejoinGroups() {
-	if !slices.ContainsFunc(c.subs.all, (*subscription).isShared) { // only the reader goroutine changes the list
+	// Only the reader goroutine changes the list.
+	if !slices.ContainsFunc(c.subs.all, (*subscription).isShared) {
 		return
 	}
 	c.env.suspensions.mu.Lock()

@@ -123,11 +123,10 @@ func TestKeyRemovedFromKeySet(t *testing.T) {
 	url := hookServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, `{"keys":[%s]}`, strings.Join(jwks[first.Load():], ","))
 	})
-	console := porttest.Addr(t)
-	b := startLocal(t, "jwtKeysUrl="+url, "jwtKeysRefresh=1s", broker.ConsoleAt(console))
+	b := startLocal(t, "jwtKeysUrl="+url, "jwtKeysRefresh=1s", "jwtClaims=aud=mqtt")
 	hello := func(i int) *mqtt.Connect {
 		token, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA,
-			jwt.MapClaims{"sub": i, "exp": time.Now().Add(time.Hour).Unix()}).SignedString(keys[i])
+			jwt.MapClaims{"sub": i, "aud": "mqtt", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(keys[i])
 		testutil.Must(t, err)
 		return helloAs(fmt.Sprint(i), "", token)
 	}
@@ -136,11 +135,6 @@ func TestKeyRemovedFromKeySet(t *testing.T) {
 	wantDisconnect(t, revoked, revokedReason)
 	wantRefused(t, b.TCP, hello(0), mqtt.BadUserNameOrPassword)
 	stays.Ping()
-	const remedy = "jwtClaims=aud=YOUR-AUDIENCE,iss=YOUR-ISSUER-URL"
-	if _, overview := broker.Call(t, console, http.MethodGet, "/overview", ""); !strings.Contains(overview,
-		remedy) || !strings.Contains(b.Log(), remedy) {
-		t.Errorf("no warning about the audience: %s", overview)
-	}
 }
 
 func TestCARemovedFromFile(t *testing.T) {

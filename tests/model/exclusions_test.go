@@ -109,7 +109,8 @@ func (o *oracle) deletionsOf(d *device) []*userChange {
 	return where(o.userChanges, func(c *userChange) bool { return d.stored && c.user == d.name && c.deletes })
 }
 
-// mayPredateHolder reports whether the user of sub may have been created again after m was published.
+// mayPredateHolder reports whether the user of sub may have been created again after m was
+// published.
 func (o *oracle) mayPredateHolder(sub *subscription, m *message) bool {
 	between := span{m.published.from - timerSlack, sub.certain.from}
 	return slices.ContainsFunc(o.deletionsOf(sub.session.device), func(deletion *userChange) bool {
@@ -132,7 +133,8 @@ func (o *oracle) checkFormerHolders(s *session) {
 			return sub.replay == 0 || sub.renews || sub.requested.from <= o.readBy(deletion.to)
 		}
 		for _, d := range s.deliveries {
-			isFormer := d.message.publishedAt(site).to < deletion.from && !site.rewindsOf("session "+s.device.name).mayRepeat(d.message, site)
+			isFormer := d.message.publishedAt(site).to < deletion.from &&
+				!site.rewindsOf("session "+s.device.name).mayRepeat(d.message, site)
 			if isFormer && !d.retained && len(d.routes) > 0 && !slices.ContainsFunc(d.routes, isOlder) && !d.isInherited() {
 				o.report("former holder's message replayed", "%s received %v at %v", s.device.name, d.message, d.sent.to)
 			}

@@ -156,7 +156,8 @@ func (o *oracle) mayWrite(m *message, during span) permission {
 
 func (o *oracle) mayRead(sub *subscription, m *message, during span) permission {
 	p := o.permitted(sub.session.device, during, func(g grant) bool { return covers(g.read, m.topic) })
-	declines := sub.session.expiry == 0 && o.mayBeKeptOut(sub, during) // only a stored member keeps its backlog
+	// Only a stored member keeps its backlog.
+	declines := sub.session.expiry == 0 && o.mayBeKeptOut(sub, during)
 	p.always = p.always && o.maySubscribe(sub, during).always && !declines
 	return p
 }

@@ -34,7 +34,8 @@ func TestJoiningAGroup(t *testing.T) {
 		{file: "topic consume $share/w/j/#;pattern deny j/a", filter: "$share/w/j/#", want: "b"},
 		{file: "topic consume $share/w/j/#;pattern deny j/a", client: "a+", filter: "$share/w/j/#", want: "b"},
 		{file: "topic consume $share/w/j/#;pattern deny j/#", client: "#", filter: "$share/w/j/#"},
-		{file: "topic consume $share/w/j/a;pattern read j/b", filter: "$share/w/j/#"}, // it would take j/b
+		// This member would take j/b.
+		{file: "topic consume $share/w/j/a;pattern read j/b", filter: "$share/w/j/#"},
 		{file: "topic consume $share/w/j/a;topic read $share/w/#;pattern read j/b", client: "a+", filter: "$share/w/j/#", want: "a"},
 		{file: "topic consume $share/w/j/#", filter: "$share/x/j/#"},
 		{file: "topic consume $share/w/j/#", filter: "j/#"},

@@ -64,7 +64,8 @@ func isIn(list []rule, r *rule) bool {
 // remedy says how to give the client a grant. deny is the rule that has refused it, or nil.
 func (p *Permissions) remedy(deny *rule, grant Entry) string {
 	switch {
-	case deny != nil && (p.rules == nil || !isIn(p.rules.patterns, deny)): // a topic line overrides only patterns
+	// A topic line overrides only patterns.
+	case deny != nil && (p.rules == nil || !isIn(p.rules.patterns, deny)):
 		return fmt.Sprintf("remove the rule that denies %.200q (%s)", deny.Filter, deny.Source)
 	case p.rules == nil:
 		return fmt.Sprintf("allow subscribe for %.200q in the client's token or authentication response", grant.Filter)

@@ -75,7 +75,8 @@ func (s *overlapSearch) searchSection(user string) {
 		return
 	}
 	always := slices.Concat(own, s.expandRules(s.rules.patterns, anyClientID, user))
-	usually := slices.Concat(own, s.expandRules(s.rules.patterns, user, user)) // a device's ID is usually its user name
+	// A device's ID is usually its user name.
+	usually := slices.Concat(own, s.expandRules(s.rules.patterns, user, user))
 	for _, narrow := range own {
 		denyPattern := fmt.Sprintf("%.200q", "pattern deny "+narrow.Filter)
 		if wide := s.findWider(narrow, own); wide != nil {

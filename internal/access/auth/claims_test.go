@@ -248,8 +248,10 @@ func TestTokenMustBeMeantForThisBroker(t *testing.T) {
 		{[]string{"wiki", "mqtt"}, "aud=mqtt", Allowed},
 	} {
 		claims := jwt.MapClaims{"sub": "bob", "iss": "plant", "aud": tt.audience, "exp": in(time.Hour)}
-		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: "sub", Claims: ParseClaims(strings.Fields(tt.required))}
-		who, result := login.Authenticate(&Request{ClientID: "wiki", Password: []byte(sign(t, jwt.SigningMethodHS256, secret, claims, nil))})
+		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: "sub"}
+		login.Claims = ParseClaims(strings.Fields(tt.required))
+		token := sign(t, jwt.SigningMethodHS256, secret, claims, nil)
+		who, result := login.Authenticate(&Request{ClientID: "wiki", Password: []byte(token)})
 		if result != tt.want || (result == BadToken && !strings.Contains(who.Err.Error(), "to jwtClaims")) {
 			t.Errorf("%+v: %v, %v", tt, result, who.Err)
 		}

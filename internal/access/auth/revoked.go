@@ -32,7 +32,7 @@ func ParseRevoked(b []byte, cas []*x509.Certificate) (*Revoked, error) {
 
 	found := false
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
-		if !strings.HasSuffix(block.Type, "CRL") { // the label is X509 CRL, or just CRL [RFC 7468, 6]
+		if !strings.HasSuffix(block.Type, "CRL") { // X509 CRL, or just CRL [RFC 7468, 6]
 			continue
 		}
 		found = true

@@ -128,7 +128,7 @@ func TestIneffectiveLines(t *testing.T) {
 		open + "max_qos 1|maximum_qos 0|max_qos 1":                               "4 max_qos at m.conf:5 replaces it",
 		withTLS + "require_certificate true|require_certificate false":           "5! replaces it",
 		"per_listener_settings true|per_listener_settings false":                 "1! replaces it",
-		"persistence false|plugin mosquitto_persist_sqlite.so|plugin_opt_sync 1": "2 built-in store|1 m.conf:2 replaces it|3 does not use it",
+		"persistence false|plugin mosquitto_persist_sqlite.so|plugin_opt_sync 1": "2 built-in|1 m.conf:2 replaces it|3 does not use it",
 
 		aclPlugin + "plugin_opt_acl_file /b|" + open + "plugin_use a":      "2! load the plugin once for each file",
 		aclPlugin + "plugin_opt_password s3cret|" + open + "plugin_use a":  "3 belongs to plugin_load at m.conf:1",
@@ -214,7 +214,8 @@ func TestReplacementAcrossFiles(t *testing.T) {
 }
 
 func TestNestedIncludeMayHideRestrictions(t *testing.T) {
-	_, err := translate("m.conf", Flags{}, memoryFiles{"m.conf": "include_dir /d", "/d/a.conf": "include_dir /e", "/e/a.conf": "acl_file /a"})
+	files := memoryFiles{"m.conf": "include_dir /d", "/d/a.conf": "include_dir /e", "/e/a.conf": "acl_file /a"}
+	_, err := translate("m.conf", Flags{}, files)
 	if err == nil || !strings.Contains(err.Error(), "/d/a.conf:1: include_dir: has no effect") {
 		t.Errorf("got %v", err)
 	}

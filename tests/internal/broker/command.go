@@ -25,7 +25,7 @@ func (o Options) Settings() []string {
 	if o.Namesrv != "" {
 		set = append(append(set, "NAMESRV_ADDR="+o.Namesrv, "enableMetaModule=false"), o.Timers...)
 	}
-	return append(set, o.Set...)
+	return testutil.LastSettings(append(set, o.Set...))
 }
 
 // Diagnose runs a subcommand such as status or doctor with the broker's configuration, and returns
@@ -80,7 +80,7 @@ func (b *Broker) command(subcommand ...string) (*exec.Cmd, error) {
 		"--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
 		"exporterPort=" + exporter, "--set", "consolePort=off",
 	})
-	for _, s := range testutil.LastSettings(b.opts.Settings()) {
+	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}
 	if n := b.opts.MaxOpenFiles; n > 0 {
