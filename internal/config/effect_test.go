@@ -158,7 +158,8 @@ func (b *base) load(set ...string) (result outcome) {
 	if slices.ContainsFunc(result.refusals, func(line string) bool { return !isAboutEffect.MatchString(line) }) {
 		return outcome{err: err}
 	}
-	result.values, result.effect, result.warnings = report.Values, effectOf(result.config), append(report.Warnings, result.refusals...)
+	result.values, result.effect = report.Values, effectOf(result.config)
+	result.warnings = slices.Concat(report.Warnings, result.refusals)
 	return result
 }
 

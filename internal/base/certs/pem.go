@@ -58,11 +58,12 @@ func CheckBlocks(path string, text []byte) error {
 // because its BEGIN line is lost or cut off, or because it was appended in DER.
 func CheckRemains(path string, text []byte) error {
 	const objectIdentifierTag = 0x06 // occurs in any DER structure, and in no text
+	start := []byte("-----BEGIN ")
 	isInBlock, number := false, 0
 	for line := range bytes.Lines(text) {
 		number++
-		begins, ends := bytes.HasPrefix(line, []byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
-		isCutOff := bytes.HasPrefix([]byte("-----BEGIN "), line)
+		begins, ends := bytes.HasPrefix(line, start), bytes.HasPrefix(line, []byte("-----END "))
+		isCutOff := bytes.HasPrefix(start, line)
 		if (ends && !isInBlock) || isCutOff || bytes.IndexByte(line, objectIdentifierTag) >= 0 {
 			return fmt.Errorf("%s:%d: this is not part of a complete PEM block: copy the file again, with every block in PEM", path, number)
 		}
