@@ -14,7 +14,7 @@ func TestEveryFormOfCheckShowsWarnings(t *testing.T) {
 	dir, native := t.TempDir(), t.TempDir()
 	cert, key := certtest.SelfSigned(t, "broker", certtest.DaysLeft(-1, 30)).Files()
 	passwords := certtest.Write(t, dir, "passwords", "no colon\n")
-	acl := certtest.Write(t, dir, "acl", "topic readwrite #\ntopic read news/*\n")
+	acl := certtest.Write(t, dir, "acl", "topic readwrite #\ntopic readwrite news/*\n")
 	consoleUsers := certtest.Write(t, dir, "operators", "# none\n")
 	certtest.Write(t, native, "service.conf", filepath.ToSlash(strings.Join([]string{
 		"passwordFile=" + passwords, "aclFile=" + acl, "enableTlsServer=true", "sslServerCertFile=" + cert, "sslServerKeyFile=" + key,
@@ -51,7 +51,7 @@ func TestEveryFormOfCheckShowsWarnings(t *testing.T) {
 
 // Scripts read the answer from standard output. An error does not hide the warnings.
 func TestCheckTopicWarnsOnStandardError(t *testing.T) {
-	acl := certtest.Write(t, t.TempDir(), "acl", "topic readwrite #\ntopic read news/*\n")
+	acl := certtest.Write(t, t.TempDir(), "acl", "topic readwrite #\ntopic readwrite news/*\n")
 	for setting, answer := range map[string]string{"maxConn=7": "subscribe yes, acl:1\n", "passwordFile=absent": ""} {
 		var stdout, stderr bytes.Buffer
 		cmd := rocketmqtt(t, "check", "--set", "aclFile="+acl, "--set", setting, "--topic", "a/#")
