@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -95,6 +96,9 @@ func goAuthAdvice() []advice {
 	return []advice{
 		row(plugin+"auth_opt_backends files|"+files+first, "add 'password_file pw' in its place, and add 'acl_file acl'", "ann"),
 		local,
+		goAuthACLAdvice(plugin + "auth_opt_backends files|" + files + first),
+		replace(first, plugin+"auth_opt_backends files|auth_opt_files_acl_path missing", "repeat each pattern deny below every user line",
+			"password_file passwd"),
 		row(backend+first, "--set httpPreset=go-auth", "stranger"),
 		row(backend+open, "change true to false at mosquitto.conf:9, because the plugin refuses anonymous clients", "stranger"),
 		row(backend+"auth_opt_http_params_mode form|auth_opt_http_response_mode text|"+first, "httpLoginAnswer=text", "stranger"),
@@ -104,6 +108,33 @@ func goAuthAdvice() []advice {
 			"stranger"),
 		replace(first, plugin+"auth_opt_backends mysql", "choose a method from docs/guides/authentication.md", "password_file passwd"),
 		replace(open, plugin+"mount_point a/", "correct the other errors to see what replaces this one", ""),
+	}
+}
+
+// goAuthACLAdvice has an ACL file that would deny less, and grant less, in mosquitto's terms.
+func goAuthACLAdvice(conf string) advice {
+	const acl = "topic deny secret\ntopic write news\npattern deny %u/role\nuser ann\ntopic write secret/#\ntopic write ann/#\n"
+	return advice{
+		conf: conf, says: "because the plugin lets any deny win",
+		prepare: func(r *run) { writeGoAuthPasswords(r); r.write("acl", []byte(acl)) },
+		follow: func(r *run, output string) {
+			replaceGoAuth(r, output)
+			lines := strings.Split(acl, "\n")
+			for at := range strings.SplitSeq(r.find(`change topic to pattern at (.*?), because`, output), ", ") {
+				number, err := strconv.Atoi(strings.TrimPrefix(at, "acl:"))
+				testutil.Must(r.t, err)
+				lines[number-1] = strings.Replace(lines[number-1], "topic", "pattern", 1)
+			}
+			for _, denial := range regexp.MustCompile(`"(topic deny .*?)"`).FindAllStringSubmatch(output, -1) {
+				lines = append(lines, strings.ReplaceAll(denial[1], "%u", "ann"))
+			}
+			r.write("acl", []byte(strings.Join(lines, "\n")))
+		},
+		then: func(r *run) {
+			enforcesACL(r)
+			r.expectPublish("mqtt", ann, "ann/state", true)
+			r.expectPublish("mqtt", ann, "ann/role", false)
+		},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -66,9 +67,9 @@ func syntaxAdvice() []advice {
 		r.write("e/a.conf", []byte("acl_file acl"))
 	}
 	return []advice{
-		replace(open, "acl_fil acl", "unknown directive, which may affect security; did you mean acl_file?", "acl_file acl").
-			and(enforcesACL),
-		replace(open, "log_timestmp false", "the directive is unknown; did you mean log_timestamp?", "log_timestamp false"),
+		replace(open, "acl_fil acl", "unknown directive; did you mean acl_file?", "acl_file acl").and(enforcesACL),
+		replace(open, "only_my_devices true", "unknown directive; remove the line", ""),
+		replace(open, strings.Repeat(second, config.MaxSections), "a configuration may have at most 1000 listeners", ""),
 		replace(open, "maxConn=5", "want a mosquitto directive in lowercase, a space and a value", "max_connections 5"),
 		replace(open, "persistence", "the value is missing", "persistence true"),
 		replace(open, "pid_file \xe4", "save it as UTF-8, without control characters", "pid_file ä"),
@@ -191,7 +192,7 @@ func tlsAdvice() []advice {
 		replace(secure+"cafile ca.crt|", byName, "it needs require_certificate true", byName+"|require_certificate true").and(certificates),
 		fix(anonymous+secure+"cafile ca.crt|crlfile ca.crl", "add require_certificate true", "crlfile", "require_certificate true|crlfile").
 			and(admits("tls", "certificate", "certificate and password")),
-		fix("password_file passwd|"+first+byName+"|"+verified, "move the line to a listener that has certfile",
+		fix("password_file passwd|"+first+byName+"|"+verified, "or move the line below the listener that has them",
 			byName+"|", "", verified, identity).and(certificates),
 		replace(identity, "tls_version 1.3", "want tlsv1.3 or tlsv1.2", "tls_version tlsv1.3"),
 		replace(identity, "ciphers_tls1.3 TLS_AES_256_GCM_SHA384", "remove the line to allow AES-GCM and ChaCha20", "").and(certificates),

@@ -80,3 +80,15 @@ func metric(t testing.TB, b *broker.Broker, name string) float64 {
 	t.Fatalf("no metric %s in\n%s", name, body)
 	return 0
 }
+
+// hasMessage reports whether the first queue of a topic has a message.
+func hasMessage(t *testing.T, rmq *remoting.Client, addr, topic string) bool {
+	t.Helper()
+	end, err := rmq.MaxOffset(t.Context(), addr, topic, 0)
+	return err == nil && end > 0
+}
+
+// unusedTopic returns a first-level topic that does not exist on the shared cluster.
+func unusedTopic(c *rocketmqtest.Cluster, name string) string {
+	return name + strings.TrimPrefix(c.SystemTopicPrefix(), "MQTT_SYS")
+}

@@ -79,13 +79,6 @@ func TestFirstMessageOfAnotherCellsTopic(t *testing.T) {
 	}
 }
 
-// hasMessage reports whether the first queue of a topic has a message.
-func hasMessage(t *testing.T, rmq *remoting.Client, addr, topic string) bool {
-	t.Helper()
-	end, err := rmq.MaxOffset(t.Context(), addr, topic, 0)
-	return err == nil && end > 0
-}
-
 // Devices may subscribe to FIFO and DELAY topics. Only publishing to one causes a warning.
 func TestTypedTopics(t *testing.T) {
 	t.Parallel()
@@ -114,11 +107,6 @@ func TestTypedTopics(t *testing.T) {
 			t.Errorf("a subscription caused a warning: %s", line)
 		}
 	}
-}
-
-// unusedTopic returns a first-level topic that does not exist on the shared cluster.
-func unusedTopic(c *rocketmqtest.Cluster, name string) string {
-	return name + strings.TrimPrefix(c.SystemTopicPrefix(), "MQTT_SYS")
 }
 
 // A Java consumer selects messages by an MQTT 5 user property.

@@ -8,6 +8,7 @@ package tools
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -37,7 +39,9 @@ func TestSetups(t *testing.T) {
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: settings})
 	const identity = " --cert T/client.crt --key T/leaf.key"
 	_, port, _ := strings.Cut(b.TCP, ":")
-	local := "--set " + strings.Join(settings, " --set ") + " --set mqttPort="
+	local := func(more ...string) string {
+		return "--set " + strings.Join(testutil.LastSettings(slices.Concat(settings, more)), " --set ")
+	}
 	setups := [][2]string{
 		{"JWT", "-L mqtt://" + b.TCP + " -u ann -P " + token},
 		{"JWT without a user name", "-L mqtt://" + b.TCP + " -P " + token},
@@ -47,9 +51,9 @@ func TestSetups(t *testing.T) {
 		{"client certificate", "-p " + secure + " --cafile T/ca.crt" + identity},
 		{"secure WebSocket", "-L wss://localhost:" + web + "/mqtt --capath T/capath" + identity},
 		{"encrypted key", "-p " + secure + " --cafile T/ca.crt --cert T/client.crt --key T/pkcs8.key"},
-		{"signature from the configuration", local + port + " -i me"},
-		{"TLS from the configuration", local + port + identity},
-		{"Unix socket from the configuration", local + "off --set enableTlsServer=false --set needClientAuth=false"},
+		{"signature from the configuration", local("mqttPort="+port) + " -i me"},
+		{"TLS from the configuration", local("mqttPort="+port) + identity},
+		{"Unix socket from the configuration", local("mqttPort=off", "enableTlsServer=false", "needClientAuth=false")},
 	}
 	each(t, setups, func(s [2]string) string { return s[0] }, func(t *testing.T, s [2]string) {
 		name := fmt.Sprintf("setup/%x", s[0])
