@@ -105,6 +105,7 @@ func TestEmptyValueSelectsNoOtherBroker(t *testing.T) {
 		{"", "retained|clear|#|--yes|--console|", "--console is empty; give it a value, or leave it out"},
 		{"", "retained|clear|#|--yes|--console|http://:1", "want http://host:port"},
 		{"", "retained|clear|#|--yes|--set|data_dir= ", "--set dataDir is empty"},
+		{"", "retained|clear|#|--yes|--data-dir| ", "--data-dir is empty"},
 		{"", "retained|clear||--yes", "the argument <filter> is empty; give it a value\n"},
 		{"", "check|-c|", "--conf is empty"},
 		{"ROCKETMQTT_CONF", "check", "ROCKETMQTT_CONF is empty"},
