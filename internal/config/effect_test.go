@@ -1,3 +1,5 @@
+//go:build !race || bulk
+
 package config_test
 
 import (

@@ -1,6 +1,7 @@
 package httpclient
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"io"
@@ -88,6 +89,9 @@ func TestNoOtherTransports(t *testing.T) {
 				return err
 			}
 			source, err := fs.ReadFile(root, name)
+			if !bytes.Contains(source, []byte(`"net/http"`)) {
+				return err
+			}
 			if found := other.Find(source); found != nil {
 				t.Errorf("%s has %s; get the transport from package httpclient", name, found)
 			}
