@@ -60,7 +60,8 @@ func TestConsumerBacklogsOf04(t *testing.T) {
 		await()
 	})
 	t.Run("import into a running cluster", func(t *testing.T) {
-		o := standalone(t, "localAddress=127.0.0.1")
+		// The topic exists, because version 0.4 has created it for the other cluster above.
+		o := standalone(t, "localAddress=127.0.0.1", "staticFirstTopics=shop")
 		o.Cluster = rocketmqtest.Shared(t)
 		await := startConsumers(t, o, same)
 		o.Dir = t.TempDir()
