@@ -35,7 +35,7 @@ func checkEmptyValues(parsed *kong.Context) error {
 
 		// Settings are trimmed, so a blank directory would count as absent too.
 		isBlankDir := v.Name == "data-dir" && strings.TrimSpace(v.Target.String()) == ""
-		if !v.Set || v.Tag.Has(mayBeEmptyTag) || !isEmpty(v.Target) && !isBlankDir {
+		if !v.Set || v.Tag.Has(mayBeEmptyTag) || (!isEmpty(v.Target) && !isBlankDir) {
 			continue
 		}
 		name := "--" + v.Name
