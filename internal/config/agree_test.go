@@ -139,7 +139,6 @@ func TestKeysNeedingSupport(t *testing.T) {
 	for settings, want := range map[string]string{
 		"":                                    "",
 		"isolateUsers=no|maxMessageExpiry=0s": "",
-		"isolateUsers=true|nodeTimeout=20s":   "isolateUsers",
 		"maxMessageExpiry=1h":                 "maxMessageExpiry",
 	} {
 		if got := strings.Join(loadShared(t, settings).KeysNeedingSupport(), " "); got != want {

@@ -172,10 +172,11 @@ func clientKeys() []Key {
 // quotaKeys returns the keys of the limits that protect clients from each other.
 func quotaKeys() []Key {
 	return []Key{
-		key(ServiceConf, "isolateUsers", "false", bools(), func(c *Config) *bool { return &c.Quotas.IsolateUsers },
+		key(ServiceConf, "isolateUsers", "true", bools(), func(c *Config) *bool { return &c.Quotas.IsolateUsers },
 			"Keeps one user from using up a shared limit, and from deleting another user's session. "+
-				"A user gets at most 80% of each limit, even if a whole fleet shares that user. rocketmqtt init turns it on.",
-			mustBeSupported),
+				"If several users can log in, each gets at most 80% of a limit. "+
+				"Turn it off for a fleet on one user that needs all of a limit, or for devices whose users change.",
+			mustAgree),
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
 			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+
