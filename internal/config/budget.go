@@ -43,25 +43,29 @@ func (l *loader) completeMemory() {
 	const noPacketLimit = 1<<28 - 1
 	c.Connections.MaxPacketIsDirective = l.isDirective("maxPacketSizeInByte") && c.Connections.MaxPacket < noPacketLimit
 	if !l.isSet("maxPacketSizeInByte") {
-		l.derivePacketLimit(b.DefaultPacket)
+		l.derivePacketLimit(&b)
 	} else if int64(c.Connections.MaxPacket) > b.Packet && c.Connections.MaxPacket < noPacketLimit {
 		l.warn("%s=%d: packets larger than %s are rejected, because memoryLimit is %s", l.withSource("maxPacketSizeInByte"),
 			c.Connections.MaxPacket, size(b.Packet), size(c.Process.MemoryLimit))
 	}
 }
 
-// derivePacketLimit sets the default of maxPacketSizeInByte. RocketMQ's limit also applies to a
-// standalone broker, so that its messages can move to a cluster.
-func (l *loader) derivePacketLimit(share int64) {
+// derivePacketLimit sets the default of maxPacketSizeInByte.
+func (l *loader) derivePacketLimit(b *memory.Budget) {
 	const least, propertyRoom = 1 << 20, 64 << 10
 	c := l.config
-	limit, reason := share, "a share of memoryLimit"
+	limit, reason := b.DefaultPacket, "a share of memoryLimit"
 	lower := func(to int64, why string) {
 		if to < limit {
 			limit, reason = max(to, least), why
 		}
 	}
-	lower(defaultMaxMessageSize-propertyRoom, "the most that RocketMQ accepts")
+	if c.Store.Type == StoreRocketMQ {
+		limit = b.ClusterPacket
+		lower(defaultMaxMessageSize-propertyRoom, "the most that RocketMQ accepts")
+	} else if !c.Store.Persistence {
+		lower(c.Store.MaxMemoryBytes/4, "a quarter of maxMemoryStoreBytes")
+	}
 	if segment, planned := l.plannedSegment(); planned {
 		lower(segment/2, "limited by segmentSize and retentionBytes")
 	}

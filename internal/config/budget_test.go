@@ -26,15 +26,21 @@ func TestSizesFollowMemoryLimit(t *testing.T) {
 
 func TestPacketLimitFollowsMemoryLimit(t *testing.T) {
 	for set, want := range map[string]int{
-		"memoryLimit=64MB":                           1 << 20,
-		"memoryLimit=171MB":                          2 << 20,
-		"memoryLimit=242MB":                          3 << 20,
-		"memoryLimit=313MB":                          4032 << 10,
-		"memoryLimit=64GB":                           4032 << 10,
-		"memoryLimit=1GB segmentSize=2MB":            1 << 20,
-		"memoryLimit=1GB retentionBytes=8MB":         2 << 20,
-		"memoryLimit=1GB maxPacketSizeInByte=64KB":   64 << 10,
-		"memoryLimit=128MB maxPacketSizeInByte=16MB": 16 << 20,
+		"memoryLimit=64MB":                                           2 << 20,
+		"memoryLimit=100MB":                                          3200 << 10,
+		"memoryLimit=512MB":                                          16 << 20,
+		"memoryLimit=2GB":                                            64 << 20,
+		"memoryLimit=64GB":                                           64 << 20,
+		"memoryLimit=64GB retentionBytes=10GB":                       64 << 20,
+		"memoryLimit=64MB NAMESRV_ADDR=127.0.0.1:9876":               1 << 20,
+		"memoryLimit=171MB NAMESRV_ADDR=127.0.0.1:9876":              2 << 20,
+		"memoryLimit=242MB NAMESRV_ADDR=127.0.0.1:9876":              3 << 20,
+		"memoryLimit=64GB NAMESRV_ADDR=127.0.0.1:9876":               4032 << 10,
+		"persistence=false maxMemoryStoreBytes=32MB memoryLimit=2GB": 8 << 20,
+		"memoryLimit=1GB segmentSize=2MB":                            1 << 20,
+		"memoryLimit=1GB retentionBytes=8MB":                         2 << 20,
+		"memoryLimit=1GB maxPacketSizeInByte=64KB":                   64 << 10,
+		"memoryLimit=128MB maxPacketSizeInByte=16MB":                 16 << 20,
 	} {
 		if c, r := mustLoad(t, Options{Set: strings.Fields(set)}); c.Connections.MaxPacket != want || len(r.Warnings) > 0 {
 			t.Errorf("%s: %d bytes, want %d; warnings %q", set, c.Connections.MaxPacket, want, r.Warnings)

@@ -94,7 +94,7 @@ func (l *loader) completeTLS(confDir string) {
 func (l *loader) plannedSegment() (size int64, planned bool) {
 	s := &l.config.Store
 	if s.SegmentSize == Auto { // it adapts to retentionBytes, so any size that would do is enough
-		return max(min(64<<20, cmp.Or(s.RetentionBytes/2, 64<<20)), 1<<20), s.RetentionBytes > 0
+		return max(min(128<<20, cmp.Or(s.RetentionBytes/2, 128<<20)), 1<<20), s.RetentionBytes > 0
 	}
 	return s.SegmentSize, s.RetentionBytes > 0 || l.isSet("segmentSize")
 }

@@ -194,7 +194,7 @@ func TestJavaDifferences(t *testing.T) {
 		"highWater (" + filepath.Join(conf, ConnectConf) + ":1) delays QoS 1 and 2": true,
 		"maxConn (" + filepath.Join(conf, ServiceConf) + ":2) refuses":              true,
 		"exporterPort (": false, // set with --set, not in the files
-		"maxPacketSizeInByte is not set: the default is 2097152": true,
+		"maxPacketSizeInByte is not set: the default is 6553600": true,
 		"bindAddress (default)=localhost":                        true,
 		"exporterAddress (default)=localhost":                    true,
 		"does not import those of a Java meta service":           true,

@@ -104,7 +104,7 @@ func connectionKeys() []Key {
 			func(c *Config) *int { return &c.Connections.MaxPacket },
 			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+
 				"0x95. With lenientMqtt, a larger PUBLISH is skipped instead. "+
-				"Default: about 1% of memoryLimit, from 1MB to 4032KB, which is the most that RocketMQ accepts. "+
+				"Default: 1/32 of memoryLimit, at most 64MB. On RocketMQ, about 1% of it, from 1MB to 4032KB. "+
 				"The Java proxy's default is 65536.", java, javaDefault("65536"),
 			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
 				"the Java proxy leaves the connection open but stops responding"), mustAgree),

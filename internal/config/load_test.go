@@ -54,7 +54,7 @@ func TestDefaults(t *testing.T) {
 		Console: Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
 		Connections: Connections{
 			Max: 100_000, ConnectTimeout: 10 * time.Second, WebSocketPing: 45 * time.Second,
-			MaxPacket: 4032 << 10, HighWater: 262_144, LowWater: 16_384,
+			MaxPacket: 64 << 20, HighWater: 262_144, LowWater: 16_384,
 		},
 		Shutdown: Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{
@@ -64,6 +64,7 @@ func TestDefaults(t *testing.T) {
 		Quotas: Quotas{
 			AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnectRate: 1000, UserConnectRate: 10_000,
 			FailedLogins: 100, PendingConnects: 1024, PublishRate: 1_000_000, PublishBytes: 1 << 30, FlappingBanTime: 5 * time.Minute,
+			IsolateUsers: true,
 		},
 		Auth: Auth{AllowAnonymous: true, LoopbackOnly: true, BindClientID: "off"},
 		JWT:  JWT{In: TokenInPassword, UserClaim: "sub", KeysRefresh: 5 * time.Minute},

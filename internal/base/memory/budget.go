@@ -56,6 +56,7 @@ type Budget struct {
 	MemoryStore int64 // the whole log, if there is no disk
 
 	// The store on RocketMQ.
+	ClusterPacket  int64 // replaces DefaultPacket, because a pull returns many messages at once
 	Pending        int64 // messages that RocketMQ has not acknowledged
 	PendingChanges int64 // the same for session changes
 	Tails          int64 // the cache of the newest messages
@@ -76,7 +77,8 @@ func Divide(limit int64) Budget {
 		Heap: heap,
 
 		Output: share(20, 1, 256), CatchUp: share(20, 1, 128), Input: share(12, 2, 256), Packet: share(5, 1, 256),
-		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16), DefaultPacket: share(64, 1, 4),
+		DefaultPacket: min(limit/32, 64*mib),
+		ReadAhead:     share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16),
 		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256), Users: share(4, 8, 1024),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
 		History: int(heap / (64 << 10)), Answers: int(min(heap/(8<<10), 100_000)), File: share(4, 8, 1024),
@@ -84,7 +86,8 @@ func Divide(limit int64) Budget {
 
 		Recent: share(32, 1, 16), View: share(16, 3, 12), Survey: share(32, 1, 32), MemoryStore: share(3, 8, 256),
 
-		Pending: share(24, 4, 64), PendingChanges: share(24, 4, 64), Tails: share(32, 1, 64), Pulls: share(32, 1, 32),
+		ClusterPacket: share(64, 1, 4),
+		Pending:       share(24, 4, 64), PendingChanges: share(24, 4, 64), Tails: share(32, 1, 64), Pulls: share(32, 1, 32),
 		SessionView: share(10, 3, 96), RetainedView: share(24, 3, 64), SessionWorkers: int(min(max(heap/(768<<10), 128), 1<<15)),
 	}
 	if limit <= 1<<30 {
