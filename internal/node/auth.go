@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -34,6 +35,10 @@ type authenticators struct {
 	keySet     *hook.KeySet // nil without jwtKeysUrl
 
 	keyRemoved chan struct{} // signaled when a key disappears from keySet
+
+	shares       fair.Switch   // see updateShares
+	principals   []string      // see auth.TwoPrincipals
+	usersChanged chan struct{} // signaled when a stored user changes
 }
 
 func newAuthenticators() *authenticators {
@@ -41,6 +46,7 @@ func newAuthenticators() *authenticators {
 		chain: auth.NewChain(), all: auth.ByListener{}, shared: map[string]auth.Authenticator{},
 		passwords: map[string]*auth.PasswordFile{}, identities: map[string]*identity{},
 		access: map[string]*listenerAccess{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1),
+		usersChanged: make(chan struct{}, 1),
 	}
 }
 

@@ -82,6 +82,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	}
 	banned := n.bans.Changed()
 	for {
+		n.updateShares() // a reload, a file, a stored user or another node may have changed the identities
 		select {
 		case <-ctx.Done():
 			select {
@@ -117,6 +118,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			n.resyncBridges(ctx)
 		case <-n.auth.keyRemoved:
 			n.sessions.RecheckLogins()
+		case <-n.auth.usersChanged:
 		case <-banned:
 			n.sessions.DisconnectBanned()
 			// Ignore further changes until the next poll, so that many bans cause only one scan.

@@ -48,7 +48,8 @@ func (n *Node) shareSettings() {
 	values := config.SharedValues(n.cfg, latest)
 	maps.Copy(values, s.rules)
 	s.current.Store(&admin.SharedSettings{
-		Settings: agreement.NewSettings(values), Required: n.cfg.KeysNeedingSupport(), DrainTime: latest.Shutdown.DrainTime,
+		Settings: agreement.NewSettings(values, n.auth.principals...),
+		Required: n.cfg.KeysNeedingSupport(), DrainTime: latest.Shutdown.DrainTime,
 	})
 	if a := n.console.active.Load(); a != nil {
 		a.Cluster().SettingsChanged()

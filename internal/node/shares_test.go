@@ -26,7 +26,7 @@ func fleetSettings(t *testing.T, more ...string) []string {
 	testutil.Must(t, err)
 	path := filepath.Join(t.TempDir(), "passwords")
 	testutil.Must(t, os.WriteFile(path, []byte("pump:"+hash+"\nmeter:"+hash+"\n"), 0o600))
-	return append([]string{"passwordFile=" + path, "isolateUsers=true", "delayedPublish=true"}, more...)
+	return append([]string{"passwordFile=" + path, "delayedPublish=true"}, more...)
 }
 
 func asDevice(user string) mqtttest.Option {
@@ -237,7 +237,7 @@ func TestSessionShareAllowsWhatExists(t *testing.T) {
 	})
 }
 
-func TestRetainedShareAllowsWhatDoesNotGrow(t *testing.T) {
+func TestRetainedShareAllowsReplacements(t *testing.T) {
 	onBothStores(t, func(t *testing.T, start func(...string) *simulated) {
 		n := start(fleetSettings(t, "maxRetainedBytes=1MB")...)
 		for i, step := range []struct {
@@ -250,7 +250,8 @@ func TestRetainedShareAllowsWhatDoesNotGrow(t *testing.T) {
 			{"pump", "t/2", 400, true},
 			{"meter", "t/3", 100, true}, // now pump is above its share
 			{"pump", "t/1", 400, true},
-			{"pump", "t/1", 401, false},
+			{"pump", "t/1", 500, true},
+			{"pump", "t/1", 600, false}, // beyond the limit itself
 			{"pump", "t/1", 399, true},
 			{"pump", "t/4", 1, false},
 			{"meter", "t/1", 399, true}, // the message changes hands

@@ -233,7 +233,7 @@ func localOptions(n *Node) local.Options {
 		// Three batches can be in flight, and the view copies the retained messages of one twice.
 		BatchBytes: budget.Batch / 2,
 
-		IsolateUsers:     c.Quotas.IsolateUsers,
+		Shares:           &n.auth.shares,
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
 		RetainFor:        max(config.NegativeIfNever(c.Meta.RetainFor), 0),
@@ -255,6 +255,9 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o.Client, o.Problems, o.Context, o.Logger, o.Steady = n.client, n.problems, ctx, n.log, n.steady
 	o.Step = func(step string) { n.noteStep(ctx, step) }
 	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
+	if o.Retained != nil {
+		o.Retained.Shares = &n.auth.shares
+	}
 	return o
 }
 
@@ -273,7 +276,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 	if c.Meta.Enabled {
 		willGrace = c.Meta.WillGrace
 		retained = &retain.Limits{
-			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, IsolateUsers: c.Quotas.IsolateUsers,
+			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes,
 			KeepFor: max(config.NegativeIfNever(c.Meta.RetainFor), 0),
 		}
 	}

@@ -39,11 +39,12 @@ var opSharedSettings = remote[struct{}, agreement.Settings]{
 // comparer follows the settings of all nodes. They announce only a digest, so it fetches the values
 // behind each digest that it does not know. While the nodes agree, it sends nothing.
 type comparer struct {
-	cluster *Cluster
-	wake    chan struct{}
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	latest  atomic.Pointer[Comparison]
+	cluster    *Cluster
+	wake       chan struct{}
+	cancel     context.CancelFunc
+	running    sync.WaitGroup
+	latest     atomic.Pointer[Comparison]
+	principals atomic.Pointer[[]string] // of the other nodes
 
 	// Only the goroutine of run uses these fields.
 	tracker agreement.Tracker
@@ -57,6 +58,15 @@ func (c *Cluster) SettingsChanged() {
 		c.exchange.Announce()
 		c.comparer.hurry()
 	}
+}
+
+// Principals returns some of those who can log in on the other live nodes, and may repeat them. The
+// result must not be modified.
+func (c *Cluster) Principals() []string {
+	if names := c.comparer.principals.Load(); names != nil {
+		return *names
+	}
+	return nil
 }
 
 // start must be called before the exchange starts, because announcements call hurry.
@@ -101,6 +111,7 @@ func (p *comparer) learn(ctx context.Context, own agreement.Settings, members []
 	}
 
 	known := make(map[uint64]agreement.Settings, len(members))
+	var principals []string
 	for _, m := range members {
 		current, found := byDigest[m.settings]
 		previous, wasKnown := p.known[m.id]
@@ -113,8 +124,12 @@ func (p *comparer) learn(ctx context.Context, own agreement.Settings, members []
 		case wasKnown:
 			known[m.id] = previous
 		}
+		if !m.self {
+			principals = append(principals, known[m.id].Principals...)
+		}
 	}
 	p.known = known
+	p.principals.Store(&principals)
 }
 
 func (m member) announcesSettings() bool { return !m.self && m.unreachable == "" && m.settings != "" }

@@ -14,13 +14,15 @@ const maxValueLength = 200
 // Settings holds one node's values of the keys that must agree. It is immutable. Its JSON is a
 // format between releases.
 type Settings struct {
-	Digest string            `json:"digest"` // identifies Values
+	Digest string            `json:"digest"` // identifies the other fields
 	Values map[string]string `json:"values"` // by key
+	// Principals are some of those who can log in on the node. They are not compared.
+	Principals []string `json:"principals,omitempty"`
 }
 
 // NewSettings copies the values. It replaces the end of a long value with a digest.
-func NewSettings(values map[string]string) Settings {
-	s := Settings{Values: make(map[string]string, len(values))}
+func NewSettings(values map[string]string, principals ...string) Settings {
+	s := Settings{Values: make(map[string]string, len(values)), Principals: principals}
 	var all []byte
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		// JSON would replace invalid UTF-8, but only in the copy that the other nodes receive.
@@ -31,6 +33,9 @@ func NewSettings(values map[string]string) Settings {
 		}
 		s.Values[key] = value
 		all = fmt.Appendf(all, "%s=%q\n", key, value)
+	}
+	for _, name := range principals {
+		all = fmt.Appendf(all, "%q\n", name)
 	}
 	s.Digest = digest(all)
 	return s
@@ -44,7 +49,8 @@ func (s Settings) Require(keys []string) Settings {
 		values[key] = "not enforced (needs an upgrade)"
 	}
 	maps.Copy(values, s.Values)
-	return Settings{Digest: s.Digest, Values: values}
+	s.Values = values
+	return s
 }
 
 func digest(b []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(b)) }

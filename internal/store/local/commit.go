@@ -199,7 +199,7 @@ func (s *Store) commitBatch(b *batch) error {
 	// users' shares leave on a small disk can also be less than the zeros.
 	fillLimit := s.ledger.Sizes().Segment
 	u := s.ledger.Usage()
-	sharesAreTight := s.opts.IsolateUsers && u.IsNearReserve(maxZeros)
+	sharesAreTight := s.opts.Shares.IsOn() && u.IsNearReserve(maxZeros)
 	if !u.MayPreallocate(maxZeros) || sharesAreTight {
 		fillLimit = 0
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// This file limits each user to its share of the disk (Options.IsolateUsers).
+// This file limits each user to its share of the disk (Options.Shares).
 //
 // Only a census (census.go) can tell which messages are pending. Until the next one, the store
 // assumes the worst: that all it has written since is pending, and belongs to the user who asks. A
@@ -65,13 +65,13 @@ type charge struct {
 	isBatch bool
 	// retained is the message if it has yet to be compared with the retained one of its topic.
 	retained *store.Message
-	replaces bool      // the retained messages do not grow, so only the user's backlog matters
+	replaces bool      // it adds no retained message, so only the user's backlog matters
 	since    time.Time // when the write began to wait
 }
 
 // chargeFor exempts imports, and the wills and delayed messages that were accepted earlier.
 func (s *Store) chargeFor(m *store.Message) (c charge) {
-	if !s.opts.IsolateUsers || m.Will || store.IsReservedTopic(m.Topic) {
+	if !s.opts.Shares.IsOn() || m.Will || store.IsReservedTopic(m.Topic) {
 		return c
 	}
 	c.user = m.Publisher.Holder()
@@ -84,7 +84,7 @@ func (s *Store) chargeFor(m *store.Message) (c charge) {
 
 // chargeForChange exempts all changes except a client's new delayed message.
 func (s *Store) chargeForChange(c *store.Change) charge {
-	if !s.opts.IsolateUsers || c.Kind != store.Connect || !store.IsDelayedKey(c.Client) || s.surveyor.importing.Load() != nil {
+	if !s.opts.Shares.IsOn() || c.Kind != store.Connect || !store.IsDelayedKey(c.Client) || s.surveyor.importing.Load() != nil {
 		return charge{}
 	}
 	d, err := view.ParseDelayed(c.Client, c.Principal, nil)
@@ -199,26 +199,33 @@ func (d *diskShares) confirmRefusal(c *charge, n int64, now time.Time) error {
 	return h.all.Check(c.user, n+min(d.grown, d.tolerance()), d.census.free)
 }
 
-// compareRetained exempts the deletion of a retained message, and a replacement that neither grows
-// nor can become pending.
+// compareRetained exempts the deletion of a retained message, and a replacement that cannot become
+// pending. Refusing one that is larger than its predecessor would keep an outdated value.
 func (s *Store) compareRetained(c *charge) error {
 	m := c.retained
 	c.retained = nil
 	s.opts.BeforeWait()
-	if len(m.Payload) == 0 { // the message to delete may still be on its way to the view
+	var old []byte
+	find := func() (err error) {
+		old, err = kv.Get(s.view.db, retainedKey(m.Topic))
+		return err
+	}
+	if err := s.withView(find); err != nil {
+		return err
+	}
+	if old == nil { // it may still be on its way to the view
 		if err := s.awaitAppended(); err != nil {
+			return err
+		}
+		if err := s.withView(find); err != nil {
 			return err
 		}
 	}
 
-	return s.withView(func() error {
-		old, err := kv.Get(s.view.db, retainedKey(m.Topic))
-		f := layOutMessage(m)
-		deletes := len(m.Payload) == 0 && old != nil
-		c.replaces = len(m.Payload) == 0 || f.h.size() <= int64(len(old))
-		c.applies = !deletes && (!c.replaces || m.QoS > 0)
-		return err
-	})
+	deletes := len(m.Payload) == 0 && old != nil
+	c.replaces = len(m.Payload) == 0 || old != nil
+	c.applies = !deletes && (!c.replaces || m.QoS > 0)
+	return nil
 }
 
 // awaitRoomToRetain waits until m can be retained as an ordinary message, or returns store.ErrFull.
@@ -259,7 +266,15 @@ func (s *Store) guessShares() {
 // startCensusIfDue follows each run of the reclaimer. The census gets its own goroutine, because
 // publishers would soon wait for a reclaimer that was busy reading a large disk.
 func (s *Store) startCensusIfDue() error {
-	d, capacity := &s.shares, s.reclaimer.capacity()
+	d := &s.shares
+	s.mu.Lock()
+	isNeeded := s.opts.Shares.IsOn() || d.isWanted // a write may have waited since they were on
+	s.mu.Unlock()
+	if !isNeeded {
+		return nil
+	}
+
+	capacity := s.reclaimer.capacity()
 	s.mu.Lock()
 	end, grown, tolerance := s.tail.Load(), d.grown, d.tolerance()
 	d.shrunk = max(d.census.capacity-capacity, 0)

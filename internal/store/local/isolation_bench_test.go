@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -17,7 +18,8 @@ func BenchmarkIsolation(b *testing.B) {
 	for _, disk := range []string{"roomy", "small"} {
 		for _, isolate := range []bool{false, true} {
 			b.Run(fmt.Sprintf("%s/%v", disk, isolate), func(b *testing.B) {
-				o := local.Options{Dir: b.TempDir(), FS: vfs.Default, NoSync: true, IsolateUsers: isolate}
+				o := local.Options{Dir: b.TempDir(), FS: vfs.Default, NoSync: true, Shares: new(fair.Switch)}
+				o.Shares.Set(isolate)
 				if disk == "small" {
 					o.FS = local.NewMemoryFS(64 << 20)
 				}

@@ -25,7 +25,7 @@ import (
 const sharedDisk, diskMessages = 8 << 20, 180
 
 func onSharedDisk(t *testing.T, o local.Options, test func(*device)) {
-	o.IsolateUsers = true
+	o.Shares = fair.On()
 	onDisk(t, crashfs.WithoutCrashes(), sharedDisk, o, test)
 }
 
@@ -131,7 +131,7 @@ func (w *batchWaiter) AppendedBatch(uint64, store.Position, int) { w.Waiter <- s
 
 func TestShareInMemory(t *testing.T) {
 	testutil.Simulate(t, "concurrent batches", func(t *testing.T) {
-		s, err := local.Open(local.Options{Dir: "memory", FS: local.NewMemoryFS(sharedDisk), IsolateUsers: true})
+		s, err := local.Open(local.Options{Dir: "memory", FS: local.NewMemoryFS(sharedDisk), Shares: fair.On()})
 		testutil.Must(t, err)
 		defer s.Close()
 		d, from := &device{T: t, Store: s}, subscribeOffline(t, s, "away", "pump")
@@ -213,7 +213,9 @@ func TestShareOfRetainedMessages(t *testing.T) {
 			onSharedDisk(t, local.Options{}, func(d *device) {
 				n := d.untilFull(func(i int) error { defer d.pass(0); return d.try(retainedOf("pump", i, qos)) })
 				d.expectShareError(d.try(retainedOf("pump", n, qos)))
-				d.expectAccepted(retainedOf("pump", 0, qos), 5)
+				larger := retainedOf("pump", 0, qos)
+				larger.Payload = append(larger.Payload, "more"...)
+				d.expectAccepted(larger, 5)
 				d.expectAccepted(retainedOf("meter", n, qos), 1)
 			})
 		})
@@ -252,7 +254,7 @@ func TestShareOfDelayedMessages(t *testing.T) {
 }
 
 func TestShareFollowsOtherPrograms(t *testing.T) {
-	onDevice(t, 10*sharedDisk, local.Options{IsolateUsers: true, DiskReserve: 2 << 20, SegmentSize: 1 << 20}, func(d *device) {
+	onDevice(t, 10*sharedDisk, local.Options{Shares: fair.On(), DiskReserve: 2 << 20, SegmentSize: 1 << 20}, func(d *device) {
 		d.disk.Limit(sharedDisk)
 		d.pass(2 * time.Second)
 		d.expectOneShare(d.hoard("pump"))
@@ -403,4 +405,16 @@ func TestOtherProgramsAreBlamedForTheirFiles(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSharesCanBeginAndEnd(t *testing.T) {
+	shares := new(fair.Switch)
+	onDevice(t, sharedDisk, local.Options{Shares: shares, DiskReserve: 2 << 20, SegmentSize: 1 << 20}, func(d *device) {
+		d.expectAccepted(messageOf("pump"), 5)
+		d.pass(2 * time.Second)
+		shares.Set(true)
+		d.expectOneShare(d.hoard("pump"))
+		shares.Set(false)
+		d.expectAccepted(messageOf("pump"), 5)
+	})
 }

@@ -234,7 +234,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 
-	if s.opts.IsolateUsers {
+	if s.opts.Shares != nil { // they may be turned on at any time
 		s.guessShares()
 	}
 	s.tasks.Go(s.trim)

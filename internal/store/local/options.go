@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 )
 
@@ -56,8 +57,8 @@ type Options struct {
 	// store.Events.Records. With 0, the sink may keep every record.
 	LendBytes int
 
-	// IsolateUsers limits each user to its share of the retained messages and of the disk.
-	IsolateUsers bool
+	// Shares limits each user to its share of the retained messages and of the disk. It may be nil.
+	Shares *fair.Switch
 	// MaxRetained limits the number of retained messages per first-level topic. 0 means no limit.
 	MaxRetained int64
 	// MaxRetainedBytes limits the total size of all retained messages. 0 means no limit.

@@ -31,8 +31,8 @@ func retainedKey(name string) []byte { return retaindb.TopicKey(keyRetained, nam
 
 func retainedCountKey(first string) []byte { return append([]byte{keyRetainedCount}, first...) }
 
-// RoomToRetain implements store.Retained. Without IsolateUsers, the limits can be exceeded by the
-// messages that are in flight.
+// RoomToRetain implements store.Retained. The limits can be exceeded by the messages that are in
+// flight, unless they count against a share.
 func (s *Store) RoomToRetain(m *store.Message) error {
 	m.Birth = m.Birth && s.admitsBirth(m)
 	switch {

@@ -16,7 +16,7 @@ func (s *Store) trim() {
 	for {
 		if s.failure.get() == nil {
 			err := s.reclaimer.run()
-			if err == nil && s.opts.IsolateUsers {
+			if err == nil {
 				err = s.startCensusIfDue()
 			}
 			if err != nil {

@@ -18,8 +18,8 @@ import (
 type Quota struct {
 	Topics int64 // maximum number per first-level topic, or 0 for no limit
 	Bytes  int64 // maximum total size, or 0 for no limit
-	// IsolateUsers limits each user to its share, if both limits are set.
-	IsolateUsers bool
+	// Shares limits each user to its share, if both limits are set. It may be nil.
+	Shares *fair.Switch
 
 	DB       *pebble.DB
 	Kind     byte                      // see TopicKey
@@ -48,7 +48,7 @@ type Item struct {
 const resource = "the retained messages"
 
 func (q *Quota) isolates(it Item) bool {
-	return q.IsolateUsers && q.Topics > 0 && q.Bytes > 0 && it.User != fair.Nobody
+	return q.Shares.IsOn() && q.Topics > 0 && q.Bytes > 0 && it.User != fair.Nobody
 }
 
 // TryAdmit is Admit for a message that fits regardless of its topic and user. It does not read the
@@ -81,6 +81,7 @@ func (q *Quota) admitWithinLimits(it Item) error {
 	// Read first, so that a message that reaches the view meanwhile is not missed.
 	q.mu.Lock()
 	inFlight := q.inFlight.total
+	_, followsAnother := q.inFlight.byTopic[hashOf(it.Topic)]
 	q.mu.Unlock()
 	need, replaced, err := q.growth(it)
 	if err != nil {
@@ -104,13 +105,15 @@ func (q *Quota) admitWithinLimits(it Item) error {
 		}
 	}
 
-	if !q.isolates(it) || need.bytes <= 0 {
+	// A replacement is exempt from the share, because its refusal would keep an outdated value.
+	if !q.isolates(it) || need.topics == 0 || followsAnother {
 		return nil
 	}
 	return q.admitShare(it, need, used.plus(inFlight, 1).plus(need, 1))
 }
 
 // growth returns what a message adds to the view, and the stored size of the one that it replaces.
+// The bytes of a replacement are exact only for a status message, which spares decoding the others.
 func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	value, done, err := q.DB.Get(TopicKey(q.Kind, it.Topic))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -121,7 +124,7 @@ func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	defer done.Close() //nolint:errcheck // cannot fail
 
 	var old Item
-	if q.isolates(it) || it.Status.content > 0 {
+	if it.Status.content > 0 {
 		old, err = q.Describe(q.DB, value)
 	}
 	return amount{0, it.Size - old.Size}, int64(len(value)), err
@@ -139,10 +142,10 @@ func holderOf(usage *fair.Usage, key string) fair.Holder {
 	return h
 }
 
-// admitShare checks that the user may take what the message needs. used includes that.
+// admitShare checks that the user may take what a new topic needs. used includes that.
 func (q *Quota) admitShare(it Item, need, used amount) (err error) {
 	var topics, bytes *fair.Usage
-	if need.topics > 0 && used.topics > q.Topics/2 {
+	if used.topics > q.Topics/2 {
 		topics, err = q.usageOf(topic.First(it.Topic))
 	}
 	if err == nil && used.bytes > q.Bytes/2 {
@@ -155,13 +158,12 @@ func (q *Quota) admitShare(it Item, need, used amount) (err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.expireLocked()
-	// A message to the same topic that is still in flight has paid for part of this one.
-	room, more := q.leastRoom(), need.plus(q.inFlight.byTopic[hashOf(it.Topic)].amount, -1)
+	room := q.leastRoom()
 	if topics != nil {
-		room.topics, err = checkShare(topics, it.User, more.topics, q.Topics, "maxRetainedTopicNum")
+		room.topics, err = checkShare(topics, it.User, need.topics, q.Topics, "maxRetainedTopicNum")
 	}
 	if err == nil && bytes != nil {
-		room.bytes, err = checkShare(bytes, it.User, more.bytes, q.Bytes, "maxRetainedBytes")
+		room.bytes, err = checkShare(bytes, it.User, need.bytes, q.Bytes, "maxRetainedBytes")
 	}
 	if err == nil {
 		q.reserveLocked(it, need, room)

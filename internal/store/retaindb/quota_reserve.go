@@ -101,7 +101,7 @@ func (q *Quota) expireLocked() {
 // IsWindowFull reports whether a user should wait for its messages in flight. Only a cluster needs
 // that, because the other nodes do not know this node's reservations.
 func (q *Quota) IsWindowFull(user string) bool {
-	if !q.IsolateUsers {
+	if !q.Shares.IsOn() {
 		return false
 	}
 	q.mu.Lock()

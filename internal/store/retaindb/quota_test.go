@@ -32,7 +32,7 @@ func newQuotaView(t *testing.T, topics, bytes int64) *quotaView {
 
 	v := &quotaView{t: t, items: map[string]Item{}}
 	v.Quota = Quota{
-		Topics: topics, Bytes: bytes, IsolateUsers: true, DB: db, Kind: 'r',
+		Topics: topics, Bytes: bytes, Shares: fair.On(), DB: db, Kind: 'r',
 		CountKey: func(first string) []byte { return []byte("c" + first) },
 		Totals:   func() (int64, int64) { all := v.sum("", ""); return all.topics, all.bytes },
 		Describe: func(_ pebble.Reader, value []byte) (Item, error) {
@@ -86,8 +86,12 @@ func TestQuotaFollowsTheRule(t *testing.T) {
 			first := fmt.Sprint(r.IntN(maxScopes + 8))
 			it := Item{Topic: fmt.Sprint(first, "/", r.IntN(8)), User: string("aaaaaab"[r.IntN(7)]), Size: 10 * r.Int64N(10)}
 			old, exists := v.items[it.Topic]
-			want := it.Size-old.Size <= fair.Room(v.sum("", it.User).bytes, v.Bytes-v.sum("", "").bytes) &&
-				(exists || fair.Room(v.sum(first, it.User).topics, v.Topics-v.sum(first, "").topics) > 0)
+			free := v.Bytes - v.sum("", "").bytes
+			want := it.Size-old.Size <= free
+			if !exists {
+				want = it.Size <= fair.Room(v.sum("", it.User).bytes, free) &&
+					fair.Room(v.sum(first, it.User).topics, v.Topics-v.sum(first, "").topics) > 0
+			}
 			if it.Size > 0 && (v.admit(it) == nil) != want {
 				t.Fatalf("seed %d: %+v replaces %+v, and should fit: %t", seed, it, old, want)
 			}
@@ -107,7 +111,7 @@ func TestQuotaForgetsUnwrittenMessages(t *testing.T) {
 		for i := range 8 {
 			testutil.Must(t, v.admit(Item{Topic: fmt.Sprint("t/", i), User: "a", Size: 1}))
 		}
-		testutil.Must(t, v.admit(Item{Topic: "t/0", User: "a", Size: 1})) // replaces one in flight
+		testutil.Must(t, v.admit(Item{Topic: "t/0", User: "a", Size: 900})) // replaces one in flight
 		err := v.admit(Item{Topic: "t/8", User: "a", Size: 1})
 		if !errors.Is(err, fair.ErrShare) || !v.IsWindowFull("a") || v.IsWindowFull("b") {
 			t.Fatalf("got %v, and in flight: %+v", err, v.inFlight)
@@ -138,7 +142,7 @@ func TestQuotaBoundsStatusMessages(t *testing.T) {
 
 func TestQuotaOfNewStatusTopics(t *testing.T) {
 	v := newQuotaView(t, 10, 10_000)
-	v.IsolateUsers = false
+	v.Shares = nil
 	v.write(Item{Topic: "t/a", User: "a", Size: v.Bytes - 30})
 	birth := Item{Topic: "t/b", User: "b", Size: 100, Status: Status{1, 80}}
 	testutil.Must(t, v.admit(birth))

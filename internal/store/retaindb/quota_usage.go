@@ -62,13 +62,13 @@ func (q *Quota) chargeLocked(c *charge, times int64) {
 	}
 }
 
-// usageOf returns the usage of a scope, and scans it if necessary. Without IsolateUsers, it returns
-// nil if too many scopes are counted, because a name in an error is not worth repeated scans.
+// usageOf returns the usage of a scope, and scans it if necessary. Without shares, it returns nil
+// if too many scopes are counted, because a name in an error is not worth repeated scans.
 func (q *Quota) usageOf(name string) (*fair.Usage, error) {
 	q.mu.Lock()
 	s, isFull := q.scopes[hashOf(name)], len(q.scopes) >= maxScopes
 	q.mu.Unlock()
-	if s == nil && isFull && !q.IsolateUsers {
+	if s == nil && isFull && !q.Shares.IsOn() {
 		return nil, nil
 	}
 
@@ -152,7 +152,7 @@ func (u *Update) Begin(q *Quota) {
 
 // NoteWritten records that a publish to a topic has reached the view.
 func (u *Update) NoteWritten(name string) {
-	if u.q.IsolateUsers {
+	if u.q.Shares.IsOn() {
 		u.written = append(u.written, hashOf(name))
 	}
 }

@@ -32,7 +32,7 @@ func (v *View) IsWindowFull(user string) bool { return v.quota.IsWindowFull(user
 
 func (v *View) initQuota() {
 	v.quota = retaindb.Quota{
-		Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes, IsolateUsers: v.opts.IsolateUsers,
+		Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes, Shares: v.opts.Shares,
 		DB: v.db, Kind: keyRetained, CountKey: countKey,
 		Totals: func() (int64, int64) { return v.stats.Messages.Load(), v.stats.Bytes.Load() },
 		Describe: func(r pebble.Reader, value []byte) (retaindb.Item, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
@@ -28,8 +29,8 @@ type Options struct {
 	MaxTopics int64         // maximum number of retained messages per first-level topic [no limit]
 	MaxBytes  int64         // maximum total size of the retained messages [no limit]
 	KeepFor   time.Duration // how long retained messages are kept [forever]
-	// IsolateUsers limits each user to its share of MaxTopics and MaxBytes.
-	IsolateUsers bool
+	// Shares limits each user to its share of MaxTopics and MaxBytes. It may be nil.
+	Shares *fair.Switch
 
 	// Late is called when a message becomes its topic's retained message after a higher position
 	// has already been passed to View.Watch. A subscription that starts at that position has

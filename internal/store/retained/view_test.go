@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -376,7 +377,7 @@ func TestShareIsFreedWithoutARecord(t *testing.T) {
 		"skipped": func(v *View) error { return errors.Join(v.SkipTo(0, 10), v.Begin(0)) },
 	} {
 		w, by := newWorld(t), store.NewPublisher("c", "pump")
-		v := w.node(Options{MaxTopics: 5, MaxBytes: 1000, KeepFor: time.Hour, IsolateUsers: true})
+		v := w.node(Options{MaxTopics: 5, MaxBytes: 1000, KeepFor: time.Hour, Shares: fair.On()})
 		for i := range 4 {
 			w.append(w.rec(fmt.Sprint("a/", i), "x", 1, int64(i)))
 			w.log[i].Annotation = Annotation(by)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
@@ -48,7 +49,7 @@ type Limits struct {
 	MaxBytes  int64         // total size of all retained messages
 	KeepFor   time.Duration // how long each retained message is kept
 
-	IsolateUsers bool // limits each user to its share
+	Shares *fair.Switch // limits each user to its share; may be nil
 }
 
 // Options configures Messages. All fields except Limits are required.
@@ -113,7 +114,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
 		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor, ViewBytes: o.ViewBytes,
-		Late: l.notifyLate, Now: l.now, Elapsed: o.Producer.Elapsed, Failed: l.fail, Logger: o.Logger, IsolateUsers: o.IsolateUsers,
+		Late: l.notifyLate, Now: l.now, Elapsed: o.Producer.Elapsed, Failed: l.fail, Logger: o.Logger, Shares: o.Shares,
 	})
 	if err != nil {
 		return nil, err
