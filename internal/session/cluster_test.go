@@ -320,6 +320,14 @@ func (p *process) Revision(client string) (uint64, error) { return p.log.Revisio
 // Groups implements store.Store.
 func (p *process) Groups() ([]store.Group, error) { return p.log.Groups() }
 
+// GroupMembers implements store.Store.
+func (p *process) GroupMembers(filter, after string, max int) ([]string, error) {
+	return p.log.GroupMembers(filter, after, max)
+}
+
+// WholeShare implements store.Store.
+func (p *process) WholeShare(filter string) (*store.Share, error) { return p.log.WholeShare(filter) }
+
 // Expired implements store.Store.
 func (p *process) Expired(now time.Time, max int) ([]string, error) { return p.log.Expired(now, max) }
 

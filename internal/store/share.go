@@ -32,6 +32,13 @@ type Shares interface {
 	Clustered() bool
 	// Groups lists all groups. It is meant to be called at startup.
 	Groups() ([]Group, error)
+	// GroupMembers lists up to max of the stored sessions that are members of a group, in the byte
+	// order of their client IDs, starting after the given one.
+	GroupMembers(filter, after string, max int) ([]string, error)
+	// WholeShare returns the state of a group on all nodes together. It returns nil if the group
+	// does not exist or the store is not clustered. At holds the cursor of every unit, Redo lists
+	// all unacknowledged messages, and Members counts all connected members.
+	WholeShare(filter string) (*Share, error)
 	// Share returns this node's assignment in a group, based on the part of the session log that
 	// the node has read so far. It returns nil if the group does not exist. seen is the last
 	// Share.Version that the caller saw, and Share.Redo contains only the messages that were added
@@ -87,6 +94,12 @@ type Share struct {
 	Unsettled bool
 
 	Order ShareOrder
+}
+
+// HasDispatched reports whether the cursors of a whole group have passed rec. It may still be
+// unacknowledged; see Shares.WholeShare.
+func (s *Share) HasDispatched(rec *Record) bool {
+	return rec.Below(s.At[UnitOf(rec.Position)]) || s.Order.ByTopic.CoversTopic(rec)
 }
 
 // ShareReport is a node's report on its state in a shared subscription group. Progress is ignored

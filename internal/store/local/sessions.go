@@ -46,6 +46,15 @@ func (s *Store) Groups() (groups []store.Group, err error) {
 	return groups, err
 }
 
+// GroupMembers implements store.Shares.
+func (s *Store) GroupMembers(filter, after string, max int) (clients []string, err error) {
+	err = s.withView(func() error { clients, err = view.GroupMembers(s.view.db, filter, after, max); return err })
+	return clients, err
+}
+
+// WholeShare returns nil, because the store is not clustered.
+func (s *Store) WholeShare(string) (*store.Share, error) { return nil, nil }
+
 // Clustered returns false, because no other node shares the embedded store.
 func (s *Store) Clustered() bool { return false }
 

@@ -4,11 +4,10 @@ import (
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// WholeShare returns the state of a group on all nodes together, or nil if the group does not
-// exist. At holds the cursor of every unit, Redo lists all unacknowledged messages, and Members
-// counts all connected members.
+// WholeShare implements store.Shares.
 func (v *localView) WholeShare(filter string) (*store.Share, error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -28,7 +27,18 @@ func (v *localView) WholeShare(filter string) (*store.Share, error) {
 		out.Members += int(s.nodes[i].members)
 	}
 	out.Order = store.ShareOrder{Active: s.order.active, ByTopic: s.order.byTopic}
-	return out, nil
+	out.QoS2Started, err = view.QoS2Started(v.db, filter)
+	return out, err
+}
+
+// GroupMembers implements store.Shares.
+func (v *localView) GroupMembers(filter, after string, max int) ([]string, error) {
+	done, err := v.keeper.Use()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	return view.GroupMembers(v.db, filter, after, max)
 }
 
 // CheckComplete returns an error unless this node has the current state of every queue, and

@@ -22,6 +22,19 @@ func Groups(r pebble.Reader) ([]store.Group, error) {
 	return groups, nil
 }
 
+// GroupMembers lists one page of the members of a group; see store.Shares.
+func GroupMembers(r pebble.Reader, filter, after string, max int) (clients []string, err error) {
+	prefix := groupKey(filter, partMember)
+	err = kv.Range(r, memberKey(filter, after+"\x00"), kv.PrefixEnd(prefix), func(key, _ []byte) error {
+		clients = append(clients, string(key[len(prefix):]))
+		if len(clients) == max {
+			return kv.Stop
+		}
+		return nil
+	})
+	return clients, err
+}
+
 // decodeGroupKey adds one key and its value to groups. The keys of a group are adjacent, and its
 // head comes first.
 func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
