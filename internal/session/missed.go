@@ -3,18 +3,23 @@ package session
 import (
 	"cmp"
 	"context"
+	"errors"
+	"iter"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Missed describes the messages that a stored session will read from the log when its client
-// returns, so that operators can see them without resuming the session. The caller reads an
-// imported backlog itself (store.Session.Imported), but Missed keeps its queue watched.
+// returns, so that operators can see them without resuming the session. A sequence of
+// messages may continue after an error. store.ErrExpired stands for messages that were deleted.
 type Missed struct {
 	*Stored
 	store   store.Log
+	query   *store.Query
 	watched []string
 	ends    []store.Position // of the watched queues
 	cursors cursor.List
@@ -27,7 +32,7 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 }
 
 func newMissed(log store.Log, s *Stored) (*Missed, error) {
-	p := &Missed{store: log, Stored: s}
+	p := &Missed{store: log, Stored: s, query: s.readableQuery()}
 	if imported, ok := s.Imported(); ok {
 		if err := p.watch(imported.Topic); err != nil {
 			return nil, err
@@ -51,6 +56,22 @@ func newMissed(log store.Log, s *Stored) (*Missed, error) {
 		p.cursors = nil // QoS 0 subscriptions have no backlog
 	}
 	return p, nil
+}
+
+// readableQuery is like Query, but leaves out the topics that the session may not read. A device
+// that subscribes to # and may read only its own topics would otherwise pay for the whole fleet.
+func (p *Stored) readableQuery() *store.Query {
+	q := &store.Query{Match: p.subs.index.matches}
+	for _, sub := range p.subs.all {
+		switch {
+		case sub.p2p():
+			q.Filters = append(q.Filters, topic.AddressedTo(p.Client))
+		case sub.share == "" && sub.QoS > 0:
+			filters, _ := sub.narrow(p.origin, p.anyOf...)
+			q.Filters = append(q.Filters, filters...)
+		}
+	}
+	return q
 }
 
 func (p *Missed) watch(filter string) error {
@@ -80,29 +101,91 @@ func (p *Missed) Scan(i int) (*store.Scan, error) {
 	}
 
 	// If the end of the queue is unknown, only a read shows whether it is unavailable or gone.
-	scan := &store.Scan{Log: p.store, Query: p.Query(), From: from, To: store.ReadableEnd}
+	scan := &store.Scan{Log: p.store, Query: p.query, From: from, To: store.ReadableEnd}
 	if j := slices.IndexFunc(p.ends, func(end store.Position) bool { return end.Queue == from.Queue }); j >= 0 {
 		scan.To = p.ends[j].Offset
 	}
 	return scan, nil
 }
 
+// Unacknowledged returns the messages of the given in-flight entries that the session will get.
+func (p *Missed) Unacknowledged(ctx context.Context, entries []store.Inflight) iter.Seq2[*store.Record, error] {
+	return func(yield func(*store.Record, error) bool) {
+		for _, in := range entries {
+			if ctx.Err() != nil {
+				yield(nil, ctx.Err())
+				return
+			}
+			if in.Released {
+				continue
+			}
+
+			rec, _, err := carrier.Get(p.store, in.At)
+			if (err != nil || p.MayReceive(rec.Topic, in.Group)) && !yield(&rec, err) {
+				return
+			}
+		}
+	}
+}
+
+// ImportedBacklog returns the unsent messages that were pending when the session was imported.
+func (p *Missed) ImportedBacklog(ctx context.Context) iter.Seq2[*store.Record, error] {
+	return func(yield func(*store.Record, error) bool) {
+		imported, ok := p.Imported()
+		if !ok {
+			return
+		}
+		for wrapped, err := range imported.Scan(p.store).Records(ctx) {
+			// Each message of a page may cost a request, so the deadline is checked for each.
+			if err := cmp.Or(err, ctx.Err()); err != nil {
+				yield(nil, err)
+				return
+			}
+			if carrier.WasSent(wrapped) {
+				continue
+			}
+
+			rec, err := carrier.Unwrap(p.store, wrapped)
+			if (err != nil || p.UnsentImported(&rec)) && !yield(&rec, err) {
+				return
+			}
+		}
+	}
+}
+
+// candidates returns the messages of all queues that Unsent has to check. After an error, it
+// continues with the next queue.
+func (p *Missed) candidates(ctx context.Context) iter.Seq2[*store.Record, error] {
+	return func(yield func(*store.Record, error) bool) {
+		for i := range p.cursors {
+			scan, err := p.Scan(i)
+			if err == nil {
+				for rec, err := range scan.Records(ctx) {
+					if !yield(rec, err) {
+						return
+					}
+				}
+				if scan.Missed > 0 {
+					err = store.ErrExpired
+				}
+			}
+			if err != nil && (!yield(nil, err) || ctx.Err() != nil) {
+				return
+			}
+		}
+	}
+}
+
 // count returns the number of missed messages that satisfy ok. It skips the rest of a queue that
 // cannot be read, and then returns an error with the count.
 func (p *Missed) count(ctx context.Context, ok func(*store.Record) bool) (n int64, failure error) {
-	for i := range p.cursors {
-		scan, err := p.Scan(i)
-		if err != nil {
-			failure = cmp.Or(failure, err)
-			continue
-		}
-
-		for rec, err := range scan.Records(ctx) {
-			if err != nil {
-				failure = cmp.Or(failure, err)
-			} else if _, _, unsent := p.Unsent(rec); unsent && ok(rec) {
+	for rec, err := range p.candidates(ctx) {
+		if err == nil {
+			if _, _, unsent := p.Unsent(rec); unsent && ok(rec) {
 				n++
 			}
+		} else if !errors.Is(err, store.ErrExpired) {
+			failure = cmp.Or(failure, err)
 		}
 	}
 	return n, failure

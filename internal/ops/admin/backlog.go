@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // maxBacklogCount is the number of messages at which Backlog stops counting.
@@ -56,12 +55,10 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 	defer cancel()
 	c := backlogCount{
 		Backlog: Backlog{Exact: true, Bound: maxBacklogCount, Messages: []Seen{}},
-		store:   a.opts.Store, clock: a.clock(), limit: min(max(limit, 0), MaxPageSize),
+		clock:   a.clock(), limit: min(max(limit, 0), MaxPageSize),
 	}
 	c.note(c.addInflight(ctx, missed))
-	if imported, ok := stored.Imported(); ok {
-		c.note(c.addImported(ctx, missed, imported))
-	}
+	c.note(c.addImported(ctx, missed))
 	for i := range missed.Queues() {
 		c.note(c.addQueue(ctx, missed, i))
 	}
@@ -93,7 +90,6 @@ func unshared(filter string) string {
 // backlogCount is the state of one call to Backlog.
 type backlogCount struct {
 	Backlog
-	store  store.Log
 	clock  *store.Clock
 	limit  int
 	first  []logged // the oldest messages so far, at most limit
@@ -109,17 +105,10 @@ func (c *backlogCount) note(err error) {
 }
 
 func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) error {
-	for _, in := range missed.InflightMessages() {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if in.Released {
-			continue
-		}
-		switch rec, _, err := carrier.Get(c.store, in.At); {
-		case err == nil && !missed.MayReceive(rec.Topic, in.Group):
+	for rec, err := range missed.Unacknowledged(ctx, missed.InflightMessages()) {
+		switch {
 		case err == nil:
-			c.add(&rec, rec.Order.Time)
+			c.add(rec, rec.Order.Time)
 			c.Unacknowledged = c.Count
 		case !errors.Is(err, store.ErrExpired):
 			return err
@@ -130,22 +119,13 @@ func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) 
 
 // addImported adds the messages that were pending when the session was imported. They have no time,
 // so they sort first, which is also when they are sent.
-func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, b store.Imported) error {
-	for wrapped, err := range b.Scan(c.store).Records(ctx) {
-		// Each message of a page may cost a request, so the deadline is checked for each.
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if carrier.WasSent(wrapped) {
-			continue
-		}
-
-		rec, err := carrier.Unwrap(c.store, wrapped)
+func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed) error {
+	for rec, err := range missed.ImportedBacklog(ctx) {
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			return err
 		}
-		if err == nil && !c.hasExpired(&rec) && missed.UnsentImported(&rec) {
-			c.add(&rec, 0)
+		if err == nil && !c.hasExpired(rec) {
+			c.add(rec, 0)
 		}
 		if !c.wantsMore(c.Count) {
 			break
