@@ -20,6 +20,7 @@ type Manager struct {
 	expiries       expiries
 	listed         listedClients
 	expired        atomic.Int64 // see ExpiredSessions
+	counting       backlogCounting
 	held           atomic.Int64 // the subscriptions that wait for room on the disk
 	rechecks       rechecks
 	consumers      consumers

@@ -48,15 +48,16 @@ type slot struct {
 // Drop records that a recipient, which is a client ID or "$share/name/filter", does not get rec. It
 // allocates only to remember a longer name than before, and may be called with any lock held.
 func (l *Ledger) Drop(recipient string, rec *store.Record, why Reason) {
-	l.drop(recipient, rec, why, 1)
+	l.DropMany(recipient, rec, 1, why)
 }
 
 // DropUnread is Drop for n offsets, starting at the given position, whose topics are not known.
 func (l *Ledger) DropUnread(recipient string, at store.Position, n int64, why Reason) {
-	l.drop(recipient, &store.Record{Position: at}, why, n)
+	l.DropMany(recipient, &store.Record{Position: at}, n, why)
 }
 
-func (l *Ledger) drop(recipient string, rec *store.Record, why Reason, n int64) {
+// DropMany is Drop for n messages on the topic of rec.
+func (l *Ledger) DropMany(recipient string, rec *store.Record, n int64, why Reason) {
 	l.counts[why].Add(n)
 	if l.Trace != nil {
 		l.Trace(recipient, *rec, why)

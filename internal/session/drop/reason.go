@@ -20,6 +20,10 @@ const (
 	Deleted
 	// NoSpace is for the pending messages that the embedded store deletes, and for wills.
 	NoSpace
+	// SessionExpired and SessionReplaced are for the backlog of a session that has ended. Their
+	// counts are minimums, because only a limited part of each backlog is read.
+	SessionExpired
+	SessionReplaced
 	BridgeOffline
 	BridgeExpired
 	BridgeTooLarge
@@ -63,7 +67,15 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"", "the store deleted part of the log before it was read, or found it damaged",
 		"raise retentionBytes or free up disk space; on RocketMQ, raise fileReservedTime",
 	},
-	NoSpace:        {"", "the message was deleted for lack of disk space", "raise retentionBytes, or free up disk space"},
+	NoSpace: {"", "the message was deleted for lack of disk space", "raise retentionBytes, or free up disk space"},
+	SessionExpired: {
+		"session expired", "the session expired",
+		"publish again what the client still needs; to keep sessions longer, raise maxSessionExpiry or the Session Expiry Interval",
+	},
+	SessionReplaced: {
+		"session replaced", "another user replaced the session",
+		"publish again what the client still needs, and give each user its own client IDs",
+	},
 	BridgeOffline:  {"", "the bridge was not connected", "forward with QoS 1 and a persistent local session"},
 	BridgeExpired:  {"", "the message expired while the bridge held it", "publish with a longer Message Expiry Interval"},
 	BridgeTooLarge: {"", "the message exceeds the bridge's packet size limit", "raise the limit, or publish smaller messages"},
