@@ -56,7 +56,6 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 func (d *doctorCommand) examine(cfg *config.Config, report *config.Report) (text string, code int) {
 	findings := doctor.ExamineSettings(report)
 	findings = append(findings, doctor.Examine(context.Background(), cfg, endpoint.Credentials{User: d.User, Password: d.Password})...)
-	findings = append(findings, doctor.ExamineLeniency(cfg))
 	findings = append(findings, doctor.ExamineSecurity(cfg)...)
 	findings = append(findings, doctor.ExamineIsolation(context.Background(), cfg)...)
 	var b strings.Builder

@@ -79,7 +79,7 @@ func TestServeOnJavaConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(log)
-	ignored := waitFor(t, lines, "ignoring Java proxy keys that have no effect")
+	ignored := waitFor(t, lines, "ignoring keys that have no effect")
 	for _, want := range []string{
 		"nettyWorkerThreadNum (conf/connect.conf:8): thread counts are not configurable",
 		"metaAddr (conf/service.conf:10): there is no meta service",

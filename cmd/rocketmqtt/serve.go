@@ -62,7 +62,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 		log.Info("some settings are overridden", "settings", strings.Join(report.Overridden, "; "))
 	}
 	if len(report.Ignored) > 0 {
-		log.Info("ignoring Java proxy keys that have no effect: " + strings.Join(report.Ignored, "; "))
+		log.Info("ignoring keys that have no effect: " + strings.Join(report.Ignored, "; "))
 	}
 	log.Info("starting", "version", version.String())
 	who, hint := cfg.DescribeAccess()

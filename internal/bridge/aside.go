@@ -102,9 +102,8 @@ func (a *aside) strike(m *message, now time.Time) bool {
 		m.firstStrike = now
 	}
 
-	// Strikes in quick succession may all be due to one interval of a rate limit. The remote
-	// broker's word needs no repetition, which would upload the whole message again.
-	proven := m.skipped || (m.strikes >= maxStrikes && now.Sub(m.firstStrike) >= strikeTime)
+	// Strikes in quick succession may all be due to one interval of a rate limit.
+	proven := m.strikes >= maxStrikes && now.Sub(m.firstStrike) >= strikeTime
 	return (proven || a.suspects(m)) && a.canHold(m)
 }
 
@@ -138,9 +137,7 @@ func (a *aside) extendStreak(m *message) {
 		s.smallest = m.Length
 	}
 	a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.Length)}
-	if !m.skipped { // its size says nothing about the remote broker's health
-		a.run++
-	}
+	a.run++
 }
 
 // scheduleRetry sets the time of the next attempt after a message has failed. first means that it

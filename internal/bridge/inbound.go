@@ -101,7 +101,7 @@ func (r *relay) handlePublish(f *frame) error {
 	if p.TopicAlias != 0 { // [MQTT-3.1.2-27]
 		return errors.New("the bridge does not accept topic aliases")
 	}
-	if r.link.remote.marker.receive(p) || r.receiveSkipped(p) {
+	if r.link.remote.marker.receive(p) {
 		return nil
 	}
 	key := reply{mqtt.PUBACK, p.PacketID}

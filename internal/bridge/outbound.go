@@ -361,7 +361,6 @@ func (r *relay) releaseOwnID(m *message) {
 // await notes that the packet at the end of the output belongs to m, and needs a response.
 func (r *relay) await(m *message, response mqtt.Type) {
 	m.awaits, m.end, m.sentAt, m.reached = response, r.link.remote.offset(), r.now, time.Time{}
-	m.skipped = false
 }
 
 // accept notes that the remote broker has taken m.

@@ -34,7 +34,6 @@ type message struct {
 	end     int64     // the offset in the output at which its last packet ends
 	sentAt  time.Time
 	reached time.Time // when a ping proved that the packet has arrived
-	skipped bool      // the remote broker has said that it will not answer
 
 	failures, strikes int // the setbacks in which it was the first suspect, and the only one
 	firstStrike       time.Time

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -21,7 +20,7 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 	} {
 		for qos := byte(1); qos <= 2; qos++ {
 			testutil.Simulate(t, fmt.Sprint(settings, qos), func(t *testing.T) {
-				cloud := newBroker(t).start("lenientMqtt=true", "maxPacketSizeInByte=1024")
+				cloud := newBroker(t).start("maxPacketSizeInByte=1024")
 				edge := newBroker(t).start(append([]string{".address=" + cloud.addr, ".topics=t out 2", ".maxInflight=4"}, settings...)...)
 				edge.awaitState("connected")
 				device, large, count := edge.client("device"), strings.Repeat("x", 2000), 0
@@ -47,7 +46,7 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 					}
 				}
 
-				cloud.start("lenientMqtt=true")
+				cloud.start()
 				time.Sleep(10 * time.Minute)
 				if s := edge.status(); s.SetAside != 0 || (s.Dropped != 0 && settings[0] != ".protocolVersion=5") {
 					t.Errorf("after the limit was raised: %+v", s)
@@ -55,26 +54,6 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 			})
 		}
 	}
-}
-
-// Each attempt uploads the whole message, during which no other message passes.
-func TestSkippedMessageIsRarelyUploaded(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		cloud := newBroker(t).start("lenientMqtt=true", "maxPacketSizeInByte=1024")
-		edge := newBroker(t).start(".address="+cloud.addr, ".topics=t out 1", ".protocolVersion=3.1.1", ".remoteIsRocketmqtt=true")
-		edge.awaitState("connected")
-		device, sub := edge.client("device"), cloud.subscriber("sub", "t")
-		device.Publish("t", strings.Repeat("x", 2000), 1)
-		edge.await("the message is set aside", func(s *admin.Bridge) bool { return s.SetAside == 1 })
-		device.Publish("t", "small", 1)
-		sub.ReceiveMessage("t", "small", 1)
-
-		time.Sleep(20 * time.Second)
-		if n := strings.Count(cloud.node.Log(), "was skipped"); n != 1 {
-			t.Errorf("the message was uploaded %v times", n)
-		}
-	})
 }
 
 func (b *broker) status() *admin.Bridge {

@@ -67,7 +67,6 @@ type remote struct {
 	flushed      int64                   // the start of out
 	arrived      int64                   // the end of the last packet that got a response
 	acknowledged [mqtt.PUBCOMP + 1]int64 // likewise, by the type of the acknowledgment
-	skipQuery    int64                   // the end of the last request of askIfSkipped
 
 	pings      []ping
 	lastPing   ping

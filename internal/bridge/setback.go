@@ -38,7 +38,7 @@ const (
 	// short timeout applies if there is other evidence that the remote broker discards messages.
 	ackTimeout      = time.Second
 	shortAckTimeout = 500 * time.Millisecond
-	// hungTimeout replaces both for rocketmqtt, which says what it has skipped, and is otherwise
+	// hungTimeout replaces both for rocketmqtt, which answers or closes the connection, and is
 	// late only if its store is slow. The limit lets the bridge leave a node whose store hangs.
 	hungTimeout = 30 * time.Second
 )
@@ -145,9 +145,6 @@ func (r *relay) concludeRefusal() {
 // isOverdue reports whether m has arrived and its acknowledgment is missing.
 func (r *relay) isOverdue(m *message) bool {
 	c := r.link.remote
-	if m.skipped {
-		return true
-	}
 	if m.reached.IsZero() {
 		if due := m.sentAt.Add(ackDelay); r.now.Before(due) {
 			r.wakeAt(due)
@@ -156,7 +153,6 @@ func (r *relay) isOverdue(m *message) bool {
 		}
 		return false
 	}
-	r.askIfSkipped(m)
 	since, timeout := m.reached, ackTimeout
 	overtaken := c.acknowledged[m.awaits] > m.end // [MQTT-4.6.0-2]
 	if !overtaken {
@@ -210,7 +206,7 @@ func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 		s.fruitless = 0
 	default:
 		r.slowDown(m, how)
-		if (alone || m.skipped) && r.outbox.aside.strike(m, r.now) {
+		if alone && r.outbox.aside.strike(m, r.now) {
 			r.setAside(m, how, err)
 			r.pacer.lift() // the rate was not the cause
 			s.fruitless = min(r.outbox.aside.run/2, 4)

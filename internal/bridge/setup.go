@@ -43,7 +43,6 @@ const (
 	requestUnsubscribe
 	requestProbe
 	requestMarker
-	requestSkipped
 	requestRelease // a PUBREL for an abandoned exchange
 	requestMessage // a copy of a retained message
 	requestKinds
@@ -249,10 +248,10 @@ func (l *link) isIDBusy(id uint16) bool {
 // handleSuback handles a SUBACK or an UNSUBACK.
 func (r *relay) handleSuback(a *mqtt.Suback) {
 	s, current := &r.link.setup, r.sessions.current
-	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker, requestSkipped)
+	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker)
 	refused := len(a.Codes) > 0 && a.Codes[0] >= mqtt.UnspecifiedError
 	switch {
-	case !requested || q.kind == requestSkipped:
+	case !requested:
 		return
 	case q.kind == requestMarker:
 		r.link.remote.checkMarkerGrant(a)

@@ -126,7 +126,7 @@ type Connections struct {
 	ConnectTimeout time.Duration // time allowed for a client to send its complete CONNECT
 	WebSocketPing  time.Duration // Never means no pings
 	MaxPacket      int           // largest packet that a client may send, in bytes
-	// MaxPacket comes from mosquitto's max_packet_size, which lenientMqtt does not change.
+	// MaxPacket comes from mosquitto's max_packet_size, which disconnects instead of skipping.
 	MaxPacketIsDirective bool
 	// sending of PUBLISH packets pauses when a connection has more than this many bytes queued
 	HighWater int
@@ -155,8 +155,6 @@ type Sessions struct {
 	MaxPayload     int    // 0 means no limit
 
 	MaxMessageExpiry time.Duration // 0 means no limit
-
-	Lenient bool // see session.Leniency
 }
 
 // Topics configures which MQTT topics get special treatment.

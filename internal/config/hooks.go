@@ -47,7 +47,7 @@ func hookKeys() []Key {
 		key(ServiceConf, "httpLoginHeaders", "", headers, func(c *Config) *[]string { return &c.HTTP.Login.Headers }, headersDoc, secret),
 		key(ServiceConf, "httpLoginAnswer", "", answers, func(c *Config) *string { return &c.HTTP.Login.Answer }, answerDoc),
 		key(ServiceConf, "httpLoginTimeout", "5s", timeouts, func(c *Config) *time.Duration { return &c.HTTP.Login.Timeout },
-			"Timeout of an authentication request, from when it is sent. After a timeout the client is refused with 0x88 and may retry."),
+			"Timeout of an authentication request, from when it is sent. After a timeout the client is disconnected, and may retry."),
 		key(ServiceConf, "httpLoginCache", "0", lifetimes, func(c *Config) *time.Duration { return &c.HTTP.Login.Cache },
 			"How long a successful authentication is cached for identical requests. 0 disables the cache."),
 		key(ServiceConf, "httpLoginRecheck", "0", lifetimes, func(c *Config) *time.Duration { return &c.HTTP.Recheck },

@@ -38,7 +38,7 @@ func (l *loader) addDifference(format string, args ...any) {
 // isJavaConf reports whether the conf files set a key that only the Java proxy uses.
 func (l *loader) isJavaConf() bool {
 	for name, s := range l.settings {
-		if s.file != "" && l.index[name].IgnoredReason != "" {
+		if s.file != "" && l.index[name].Java && l.index[name].IgnoredReason != "" {
 			return true
 		}
 	}

@@ -92,7 +92,7 @@ func javaTable() []javaKey {
 		{ConnectConf, "enableRetain", "false", isIgnored},
 		{ConnectConf, "enableSubscriptionIdentifier", "false", isIgnored},
 		{ConnectConf, "topicAliasMaximum", "10", "32"},
-		{ConnectConf, "serverReceiveMaximum", "32767", "1024"}, // limits the memory per client
+		{ConnectConf, "serverReceiveMaximum", "32767", ""},
 
 		// The releases 1.0.0 and 1.0.1, and earlier commits of the branches.
 		{ConnectConf, "nettySelectThreadNum", "1", isIgnored},
@@ -188,11 +188,10 @@ func TestJavaDifferences(t *testing.T) {
 	if len(r.JavaDifferences) != 0 {
 		t.Errorf("got differences for files that were not written for the Java proxy: %q", r.JavaDifferences)
 	}
-	conf := confDir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\nmaxConn=7\n")
+	conf := confDir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\n")
 	_, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"exporterPort=1", "memoryLimit=200MB"}})
 	for text, want := range map[string]bool{
 		"highWater (" + filepath.Join(conf, ConnectConf) + ":1) delays QoS 1 and 2": true,
-		"maxConn (" + filepath.Join(conf, ServiceConf) + ":2) refuses":              true,
 		"exporterPort (": false, // set with --set, not in the files
 		"maxPacketSizeInByte is not set: the default is 6553600": true,
 		"bindAddress (default)=localhost":                        true,

@@ -27,7 +27,7 @@ type Key struct {
 	Allowed string // description of the accepted values
 	Doc     string // description for the documentation and the conf files
 	Java    bool   // the Java proxy has a key with this name
-	// if not empty, the reason why this Java proxy key is accepted but ignored
+	// if not empty, the reason why this key is accepted but ignored
 	IgnoredReason string
 	// how the key's effect differs from the Java proxy, if it does
 	JavaDifference string

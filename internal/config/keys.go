@@ -89,9 +89,7 @@ func exporterKeys() []Key {
 func connectionKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConn", "100000", ints(1, 10_000_000), func(c *Config) *int { return &c.Connections.Max },
-			"Maximum number of concurrent connections across all listeners. "+
-				"Further connections receive a CONNACK with an error code and are closed.", java,
-			differs("refuses excess connections with a CONNACK (0x89; 3 in MQTT 3); the Java proxy closes them without one")),
+			"Maximum number of concurrent connections across all listeners. Further connections are closed.", java),
 		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
 			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet. "+
@@ -102,11 +100,10 @@ func connectionKeys() []Key {
 				"Clients that connect directly from the Internet get none. See docs/guides/listeners.md."),
 		key(ConnectConf, "maxPacketSizeInByte", "", sizeInts(1024, 1<<28-1),
 			func(c *Config) *int { return &c.Connections.MaxPacket },
-			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+
-				"0x95. With lenientMqtt, a larger PUBLISH is skipped instead. "+
+			"Maximum size of a packet from a client, in bytes. A larger PUBLISH is skipped, and any other packet disconnects with 0x95. "+
 				"Default: 1/32 of memoryLimit, at most 64MB. On RocketMQ, about 1% of it, from 1MB to 4032KB. "+
 				"The Java proxy's default is 65536.", java, javaDefault("65536"),
-			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
+			differs("skips a larger message, and refuses it (0x97 in MQTT 5; a disconnect in MQTT 3); "+
 				"the Java proxy leaves the connection open but stops responding"), mustAgree),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },
 			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets. "+
@@ -125,8 +122,7 @@ func connectionKeys() []Key {
 				"0 disconnects all clients at once.", reloadable),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
 			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. "+
-				"If this is set, they are disconnected with 0x9C instead of 0x8B, "+
-				"and the DISCONNECT carries this value as its Server Reference.", reloadable),
+				"If this is set, they are sent a DISCONNECT with 0x9C and this Server Reference, instead of only being closed.", reloadable),
 	}
 }
 
@@ -139,10 +135,10 @@ func clientKeys() []Key {
 			func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
 			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0.",
 			mustAgree),
-		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16),
+		key(ConnectConf, "serverReceiveMaximum", "32767", ints(1, math.MaxUint16),
 			func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
-			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send. An MQTT 5 client that sends more is "+
-				"disconnected with 0x93. In MQTT 3, or with lenientMqtt, it is slowed down instead.", java),
+			"The Receive Maximum that MQTT 5 clients are told. A client with more unreleased QoS 2 messages is disconnected with 0x93. "+
+				"Any client is slowed down once this many of its messages, or 1024, wait for the store.", java),
 		key(ConnectConf, "maxInflight", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflight },
 			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. "+
 				"The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),
@@ -156,15 +152,12 @@ func clientKeys() []Key {
 			java),
 		key(ConnectConf, "maxSubscriptions", "10000", ints(1, 1_000_000), func(c *Config) *int { return &c.Sessions.MaxSubscriptions },
 			"Maximum number of topic filters per client. Further subscriptions are rejected with 0x97."),
-		key(ServiceConf, "lenientMqtt", "false", bools(), func(c *Config) *bool { return &c.Sessions.Lenient },
-			"Replaces the answers that common client libraries do not survive, such as the refusal of a CONNECT for a temporary cause. "+
-				"rocketmqtt init turns it on. See docs/reference/libraries.md."),
 		key(ConnectConf, "allowControlCharacters", "false", bools(), func(c *Config) *bool { return &c.Topics.AllowControlCharacters },
 			"Allow clients to publish to topics that contain control characters. Some subscribers cannot handle such topics. "+
 				"For example, Paho for Java loses its connection repeatedly. "+
 				"If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
-			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97. "+
+			"Maximum total number of persistent sessions. A client that would create another one is refused. "+
 				"Existing sessions can still be resumed.", mustAgree),
 	}
 }
@@ -180,15 +173,14 @@ func quotaKeys() []Key {
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
 			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+
-				"Further connections are refused with 0x9F. 0 means no limit."),
+				"0 means no limit."),
 		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.Quotas.AddressConnections },
 			"Maximum concurrent connections from one address, or from one /64 network for IPv6. "+
-				"Further connections are refused with 0x97. "+
 				"auto means 90% of maxConn, but at least 90000. 0 means that only maxConn applies. "+
 				"Behind a load balancer, all clients share the load balancer's address unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.UserConnectRate },
 			"Maximum new connections per second for one authenticated user, averaged over 100 s. "+
-				"Further connections are refused with 0x9F. 0 means no limit."),
+				"0 means no limit."),
 		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.Quotas.UserConnections },
 			"Maximum concurrent connections for one user. 0 means that only maxConn applies. "+
 				"auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, "+
@@ -196,7 +188,7 @@ func quotaKeys() []Key {
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
 			"Number of consecutive authentication failures from an address after which "+
 				"the user names that have failed there are throttled. "+
-				"Only ten of their attempts per second are checked, and the rest are refused with 0x9F. "+
+				"Only ten of their attempts per second are checked, and the rest are refused. "+
 				"If this many different names have failed, the whole address is throttled. 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
 			"Maximum number of times per minute that a client ID may connect to one node. "+
@@ -467,7 +459,9 @@ func javaKeys() []Key {
 	add(ignored(ConnectConf, "thread counts are not configurable; the Go runtime uses all CPUs", "nettySelectThreadNum"))
 	add(ignored(MetaConf, "there is no meta service", "clusterName", "dbPath", "raftDataPath", "raftGroupNum"))
 	add(ignored(MetaConf, "controlled by maxRetainedTopicNum", "maxRetainedMessageNum", "limitRetainedMessageCount"))
-	return all
+
+	// rocketmqtt init has written this key, so it is no sign of the Java proxy's files.
+	return append(all, Key{Name: "lenientMqtt", File: ServiceConf, IgnoredReason: "always enabled"})
 }
 
 // MaxWillGrace is the highest value of willGrace.

@@ -78,7 +78,7 @@ type Report struct {
 	Values          []Value  // every key that has an effect, in the order of Keys
 	Access          []string // who can connect to each port
 	Limits          []string // limits that apply to clients
-	Ignored         []string // Java proxy keys that were set but have no effect, with the reasons
+	Ignored         []string // keys that were set but have no effect, with the reasons
 	JavaDifferences []string // differences from the Java proxy, if the files were written for it
 	Overridden      []string // settings that a source with a higher precedence has put out of use
 	Warnings        []string // likely mistakes

@@ -36,7 +36,7 @@ func (r *Report) Write(w io.Writer) error {
 	}
 	section("Client access by port:", r.Access)
 	section("Client limits:", r.Limits)
-	section("Java proxy keys that are ignored:", r.Ignored)
+	section("Keys that are ignored:", r.Ignored)
 	section("These files were written for the Java proxy. Differences (see docs/migrate/java.md for more):", r.JavaDifferences)
 	section("Overridden settings:", r.Overridden)
 	section("Warnings:", r.Warnings)

@@ -138,7 +138,7 @@ func TestExamine(t *testing.T) {
 
 func TestExamineSilentRefusal(t *testing.T) {
 	t.Parallel()
-	cfg := configWithFreePorts(t, "lenientMqtt=true", "maxConnPerAddress=1")
+	cfg := configWithFreePorts(t, "maxConnPerAddress=1")
 	runUntilHealthy(t, cfg, "/readyz")
 	_, addr := dialAddress(testListener(cfg))
 	mqtttest.Connect(t, addr, mqtttest.Hello("other"))

@@ -251,7 +251,7 @@ func sendToSelf(ctx context.Context, c *wire.Conn, qos byte) (time.Duration, err
 	return time.Since(began), err
 }
 
-// errClosedSilently is how a broker with lenientMqtt reports every temporary failure.
+// errClosedSilently is how the broker reports every temporary failure.
 var errClosedSilently = errors.New("the broker closed the connection without a reason, as it may at a limit or during an outage")
 
 // awaitPacket reads until a packet of type P arrives. A packet that reports a failure ends the wait

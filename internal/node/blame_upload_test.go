@@ -20,7 +20,7 @@ const pictureBytes = 900_000
 
 func startCameraSite(t *testing.T, isolate bool, memory string) *cameraSite {
 	logins := writeLogins(t, "", "app", "garden", "cellar", "door", "modem", "display", "hall", "kitchen")
-	return &cameraSite{simulate(t, "memoryLimit="+memory, fmt.Sprint("isolateUsers=", isolate), "passwordFile="+logins, lenient)}
+	return &cameraSite{simulate(t, "memoryLimit="+memory, fmt.Sprint("isolateUsers=", isolate), "passwordFile="+logins)}
 }
 
 // connect logs in as the user that the client ID begins with.

@@ -2,7 +2,10 @@ package node_test
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -13,41 +16,85 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The burst takes longer than the keep-alive, and its PUBRELs follow the last message.
+func sendBurst(c *mqtttest.Client, n int, qos byte) {
+	packets := make([]wire.Packet, n)
+	for i := range packets {
+		packets[i] = c.Message("t", "x", qos)
+	}
+	c.MustSend(packets...)
+}
+
+// The burst takes longer than the keep-alive.
 func TestBurstAboveReceiveMaximum(t *testing.T) {
 	const burst = 40
-	for qos, ack := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
-		start := func(t *testing.T, settings ...string) *mqtttest.Client {
-			s := simulate(t, append(settings, "serverReceiveMaximum=2")...)
-			c := s.Connect("meter", func(p *mqtt.Connect) { p.KeepAlive = 1 })
+	for _, c := range []struct {
+		version mqtt.Version
+		qos     byte
+	}{{mqtt.V5, 1}, {mqtt.V311, 1}, {mqtt.V311, 2}} {
+		testutil.Simulate(t, fmt.Sprint(c), func(t *testing.T) {
+			s := simulate(t, "serverReceiveMaximum=2")
+			meter := s.Connect("meter", withVersion(c.version), func(p *mqtt.Connect) { p.KeepAlive = 1 })
 			s.slowDown(errorfs.OpFileSyncData, 300*time.Millisecond)
-			var packets []wire.Packet
+			sendBurst(meter, burst, c.qos)
 			for range burst {
-				packets = append(packets, c.Message("t", "x", qos))
+				meter.ExpectCode(firstAck(c.qos), mqtt.Success)
 			}
-			c.MustSend(packets...)
-			return c
-		}
-
-		testutil.Simulate(t, fmt.Sprint("strict/qos", qos), func(t *testing.T) {
-			c := start(t)
-			if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.ReceiveMaximumExceeded {
-				t.Errorf("DISCONNECT with %v", d.Code)
-			}
-		})
-
-		testutil.Simulate(t, fmt.Sprint("lenient/qos", qos), func(t *testing.T) {
-			c := start(t, "lenientMqtt=true")
-			for id := uint16(1); id <= burst; id++ {
-				if a := c.ExpectAck(ack, id); a.Code != mqtt.Success {
-					t.Fatalf("message %d: %v", id, a.Code)
-				}
-			}
-			for id := uint16(1); id <= burst && qos == 2; id++ {
-				c.SendAck(mqtt.PUBREL, id)
-				c.ExpectCode(mqtt.PUBCOMP, mqtt.Success)
-			}
-			c.Ping()
+			meter.Ping()
 		})
 	}
+}
+
+func TestOnlyUnreleasedMessagesExceedReceiveMaximum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := simulate(t, "serverReceiveMaximum=2")
+		c := s.Connect("meter", mqtttest.Persistent)
+		s.slowDown(errorfs.OpFileSyncData, 300*time.Millisecond)
+		sendBurst(c, 2, 2)
+		c.ExpectAck(mqtt.PUBREC, 1)
+		c.ExpectAck(mqtt.PUBREC, 2)
+		c.Publish("t", "x", 1)
+
+		// The PUBCOMP is still pending when the next message arrives.
+		c.MustSend(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: 1}, c.Message("t", "x", 2))
+		c.ExpectCode(mqtt.PUBCOMP, mqtt.Success)
+		c.ExpectCode(mqtt.PUBREC, mqtt.Success)
+
+		sendBurst(c, 1, 2)
+		expectEnd(t, c, mqtt.V5, mqtt.ReceiveMaximumExceeded)
+	})
+}
+
+// The default lets a client send far more than the store is given at a time.
+func TestDefaultReceiveMaximum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const burst, maxWaiting = 1500, 1024
+		s := simulate(t)
+		c := s.Dial(mqtt.V5)
+		if announced := *c.Handshake(mqtttest.Hello("meter")).ReceiveMaximum; announced != 32767 {
+			t.Errorf("the Receive Maximum is %d", announced)
+		}
+		s.slowDown(errorfs.OpFileSyncData, time.Second)
+		sendBurst(c, burst, 2)
+		if state, _ := s.Node().Sessions().Client("meter").State(); state.Receiving != maxWaiting {
+			t.Errorf("%d messages wait for the store", state.Receiving)
+		}
+		for range burst {
+			c.ExpectCode(mqtt.PUBREC, mqtt.Success)
+		}
+	})
+}
+
+// Half of maxSubscriptions fit into one packet, however short the filters are.
+func TestSubscribeWithManyShortFilters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		filters := make([]string, 5000)
+		for i := range filters {
+			filters[i] = strconv.Itoa(i)
+		}
+		c := simulate(t).Connect("gateway")
+		c.MustSend(mqtttest.Subscription(1, 0, filters...))
+		if codes := mqtttest.Expect[mqtt.Suback](c).Codes; len(codes) != len(filters) || slices.Max(codes) != mqtt.Success {
+			t.Errorf("%d codes, up to %v", len(codes), slices.Max(codes))
+		}
+	})
 }

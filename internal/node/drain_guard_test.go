@@ -171,25 +171,23 @@ func TestDrainEndsAtTheLimitsOfAnotherNode(t *testing.T) {
 		"memoryLimit=128MB isolateUsers=true":                         "memoryLimit",
 		"mqttPort=off listener.field.port=0 listener.field.maxConn=5": "listener.field.maxConn",
 	} {
-		for _, lenient := range testutil.Sample(1, []bool{false, true}) {
-			testutil.Simulate(t, fmt.Sprint(settings, " ", lenient), func(t *testing.T) {
-				common := []string{"passwordFile=" + writeLogins(t, "", "pump"), fmt.Sprint("lenientMqtt=", lenient)}
-				a := startToDrain(t, 1, common...)[0]
-				if key == "memoryLimit" { // about a megabyte is free
-					used := nodetest.Config(t, "", "memoryLimit=128MB").MemoryBudget().Heap / 100 * 73
-					a.cluster.memory = func(bool) int64 { return used }
-				}
-				b := a.cluster.start(0, append(append(common, "localAddress=mqtt-1"), strings.Fields(settings)...)...)
-				time.Sleep(3 * time.Second)
-				a.connectDevices("d", 3, loginAs("pump"))
-				a.expectOutput("nodes drain mqtt-0 --keep 0 --over 1s", "<nil>")
-				a.expectService(20*time.Second, false, 0)
+		testutil.Simulate(t, settings, func(t *testing.T) {
+			common := []string{"passwordFile=" + writeLogins(t, "", "pump")}
+			a := startToDrain(t, 1, common...)[0]
+			if key == "memoryLimit" { // about a megabyte is free
+				used := nodetest.Config(t, "", "memoryLimit=128MB").MemoryBudget().Heap / 100 * 73
+				a.cluster.memory = func(bool) int64 { return used }
+			}
+			b := a.cluster.start(0, append(append(common, "localAddress=mqtt-1"), strings.Fields(settings)...)...)
+			time.Sleep(3 * time.Second)
+			a.connectDevices("d", 3, loginAs("pump"))
+			a.expectOutput("nodes drain mqtt-0 --keep 0 --over 1s", "<nil>")
+			a.expectService(20*time.Second, false, 0)
 
-				b.fill("pump", "d", withLargeWill)
-				a.expectService(2*time.Second, true, 0)
-				a.expectOutput("events", "drain ended early.*mqtt-1 .* refuses clients at its limit "+key+":", "raise "+key)
-			})
-		}
+			b.fill("pump", "d", withLargeWill)
+			a.expectService(2*time.Second, true, 0)
+			a.expectOutput("events", "drain ended early.*mqtt-1 .* refuses clients at its limit "+key+":", "raise "+key)
+		})
 	}
 }
 

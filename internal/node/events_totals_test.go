@@ -260,7 +260,6 @@ func TestTotalsAtShutdown(t *testing.T) {
 		"MQTT 5":           {},
 		"MQTT 3":           {options: []mqtttest.Option{mqtttest.V311}},
 		"server reference": {settings: []string{"serverReference=other:1883"}},
-		"no notice":        {settings: []string{"lenientMqtt=true"}},
 		"small packets":    {options: []mqtttest.Option{smallPackets}, settings: []string{longReference}},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {

@@ -98,7 +98,7 @@ func fromBeginning(p *mqtt.Subscribe) {
 }
 
 func TestForeignTopicCannotBeWritten(t *testing.T) {
-	for _, setting := range []string{"lenientMqtt=false", "lenientMqtt=true", "maxFirstTopics=1"} {
+	for _, setting := range []string{"maxFirstTopics=100", "maxFirstTopics=1"} {
 		onSharedRocketMQ(t, setting, func(t *testing.T, c sharedRocketMQ) {
 			c.AddUnmarked("pay")
 			n := c.start(setting, "delayedPublish=true")

@@ -10,9 +10,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 )
 
-func TestLenientNodeClosesAtItsLimit(t *testing.T) {
+func TestNodeClosesAtItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := nodetest.Start(t, nodetest.Config(t, "", "lenientMqtt=true", "maxConn=1"), nodetest.Options{})
+		n := nodetest.Start(t, nodetest.Config(t, "", "maxConn=1"), nodetest.Options{})
 		n.Connect("first")
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 			c := n.Dial(v)
@@ -27,9 +27,9 @@ func TestLenientNodeClosesAtItsLimit(t *testing.T) {
 	})
 }
 
-func TestLenientShutdownSendsOnlyQueuedPackets(t *testing.T) {
+func TestShutdownSendsOnlyQueuedPackets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := nodetest.Start(t, nodetest.Config(t, "", "lenientMqtt=true"), nodetest.Options{})
+		n := nodetest.Start(t, nodetest.Config(t, ""), nodetest.Options{})
 		c := n.Connect("device", mqtttest.Persistent)
 		c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a")})
 		n.BeginStop()

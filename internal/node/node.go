@@ -206,15 +206,6 @@ func (n *Node) start(ctx context.Context) (err error) {
 	return nil
 }
 
-func leniency(c *config.Config) session.Leniency {
-	if !c.Sessions.Lenient {
-		return session.Leniency{}
-	}
-	l := session.Lenient()
-	l.SkipLargePublishes = !c.Connections.MaxPacketIsDirective // mosquitto disconnects
-	return l
-}
-
 func (n *Node) sessionOptions() session.Options {
 	c := n.cfg
 	perAddress, perUser := c.ConnectionQuotas()
@@ -252,7 +243,6 @@ func (n *Node) sessionOptions() session.Options {
 		Policy: session.Policy{
 			ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload, MaxMessageExpiry: c.Sessions.MaxMessageExpiry,
 		},
-		Leniency:         leniency(c),
 		LogSubscriptions: c.Log.Subscriptions,
 
 		OrderedGroups: c.Prefixes.OrderedGroups,
@@ -262,6 +252,8 @@ func (n *Node) sessionOptions() session.Options {
 
 		ServerReference: func() string { return n.latestConfig().Shutdown.ServerReference },
 		Limits: session.Limits{
+			ClosesAboveMaxPacket: c.Connections.MaxPacketIsDirective,
+
 			MaxPacket:       c.Connections.MaxPacket,
 			ReceiveMaximum:  c.Sessions.ReceiveMaximum,
 			SendWindow:      c.Sessions.MaxInflight,
@@ -319,7 +311,7 @@ func (n *Node) serverOptions() server.Options {
 	return server.Options{
 		Memory: &n.pressure, MaxQueued: budget.Output, MaxPartial: budget.Input, MaxPacket: budget.Packet, MaxReadAhead: budget.ReadAhead,
 		MaxUnsent: int(budget.Unsent), Workers: workers(c), MaxWorkers: maxWorkers(c), MaxHandshakes: budget.Workers, MaxQUIC: budget.QUIC,
-		ReservedFiles: reservedFiles(c, files), MaxRefusing: files.Refusing, CloseInsteadOfRefusing: leniency(c).CloseInsteadOfRefusing,
+		ReservedFiles: reservedFiles(c, files), MaxRefusing: files.Refusing,
 
 		NoLoops:        n.control.Host.Listen != nil,
 		Batcher:        batcher,

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"bytes"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -21,7 +20,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
@@ -29,7 +27,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-const lenient, smallPackets = "lenientMqtt=true", "maxPacketSizeInByte=1024"
+const smallPackets = "maxPacketSizeInByte=1024"
 
 // pings returns a payload that looks like packets to a reader that has lost its place.
 func pings(size int) string { return strings.Repeat("\xc0\x00", size/2) }
@@ -74,11 +72,7 @@ func TestLargePublish(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		for qos := range byte(3) {
 			testutil.Simulate(t, fmt.Sprint(v, "/qos", qos), func(t *testing.T) {
-				strict := simulate(t, smallPackets).Connect("camera", withVersion(v))
-				strict.MustSend(strict.Message("fleet/t", pings(2000), qos))
-				expectEnd(t, strict, v, mqtt.PacketTooLarge)
-
-				s := simulate(t, smallPackets, lenient)
+				s := simulate(t, smallPackets)
 				sub, c := s.Connect("sub"), s.Connect("camera", withVersion(v), mqtttest.Persistent)
 				sub.Subscribe("#", 0)
 				s.slowDown(errorfs.OpFileSyncData, time.Second) // the refusal has to wait
@@ -98,7 +92,7 @@ func TestLargePublishOnEveryTransport(t *testing.T) {
 	leaf, certFile, keyFile := ca.Issue("broker"), filepath.Join(dir, "crt"), filepath.Join(dir, "key")
 	testutil.Must(t, os.WriteFile(certFile, []byte(certtest.PEM(leaf)), 0o600))
 	testutil.Must(t, os.WriteFile(keyFile, []byte(leaf.KeyPEM()), 0o600))
-	settings := []string{smallPackets, lenient}
+	settings := []string{smallPackets}
 	for name, protocol := range map[string]string{"tcp": "mqtt", "tls": "mqtt", "ws": "websocket", "quic": "quic"} {
 		key := "listener." + name + "1."
 		settings = append(settings, key+"port=0", key+"protocol="+protocol)
@@ -136,7 +130,7 @@ func TestLargePublishOnEveryTransport(t *testing.T) {
 
 func TestLargePacketsThatDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, smallPackets, lenient)
+		s := simulate(t, smallPackets)
 		large := pings(2000)
 		for code, p := range map[mqtt.ReasonCode]wire.Packet{
 			mqtt.PacketTooLarge:    mqtttest.Subscription(1, 0, strings.Repeat("t", 2000)),
@@ -161,7 +155,7 @@ func TestLargePacketsThatDisconnect(t *testing.T) {
 
 func TestSkippedPublishDefinesAlias(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, smallPackets, lenient)
+		s := simulate(t, smallPackets)
 		sub, c := s.Connect("sub"), s.Connect("camera")
 		sub.Subscribe("#", 0)
 		for _, name := range []string{"new", "replaced"} {
@@ -175,7 +169,7 @@ func TestSkippedPublishDefinesAlias(t *testing.T) {
 
 func TestSlowSkip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, smallPackets, lenient)
+		s := simulate(t, smallPackets)
 		c := s.Connect("camera", func(p *mqtt.Connect) { p.KeepAlive = 2 })
 		packet := c.Message("t", pings(1100), 1).Append(nil, mqtt.V5)
 		for piece := range slices.Chunk(packet, 5) {
@@ -202,7 +196,7 @@ func TestSkippedBytesAreThrottled(t *testing.T) {
 	// With one of the topics, reading ahead begins at something that looks like a PINGREQ.
 	for limit, name := range map[string]string{"maxPublishBytes=100KB": "t", "maxPublishRate=100": "tt"} {
 		testutil.Simulate(t, limit, func(t *testing.T) {
-			s := simulate(t, smallPackets, lenient, limit)
+			s := simulate(t, smallPackets, limit)
 			c := s.Connect("camera", func(p *mqtt.Connect) { p.KeepAlive = 2 })
 			sent := make(chan error, 1)
 			go func() { sent <- c.Conn.Send(c.Message(name, pings(3<<20), 1), c.Message("t", "after", 1)) }()
@@ -225,7 +219,7 @@ func TestSkipIsReported(t *testing.T) {
 		"memoryLimit":         {"maxPacketSizeInByte=100MB", "memoryLimit=64MB"},
 	} {
 		testutil.Simulate(t, key, func(t *testing.T) {
-			s := simulate(t, append(settings, lenient)...)
+			s := simulate(t, settings...)
 			c := s.Connect("camera", mqtttest.V311, func(p *mqtt.Connect) { p.KeepAlive = 0 })
 			time.Sleep(time.Second) // explain shows what has happened after the CONNECT
 			expectSkipped(t, c, mqtt.V311, c.Message("photo", pings(8<<20), 1))
@@ -242,6 +236,9 @@ func TestSkipIsReported(t *testing.T) {
 				if lacks("camera") || lacks("photo") || lacks(key+", and was skipped") {
 					t.Errorf("the client, the topic or the key is missing: %s", text)
 				}
+			}
+			if hint := problems[i].Hint; !strings.Contains(hint, "raise "+key) || !strings.Contains(hint, "maxPayloadSize") {
+				t.Errorf("the hint lacks a remedy: %s", hint)
 			}
 			if n := s.Node().Metric("publishes_refused_total", "too_large"); n != 1 {
 				t.Errorf("%d refusals were counted", n)
@@ -263,43 +260,88 @@ func TestUnstorablePublish(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		testutil.Simulate(t, v.String(), func(t *testing.T) {
 			cluster, settings := startUnevenCluster(t), []string{"maxPacketSizeInByte=8MB", "maxDelayedBytes=1KB", "memoryLimit=1GB"}
-			c := cluster.start(0, append(settings, lenient)...).Connect("camera", withVersion(v), mqtttest.Persistent)
-			strict := cluster.start(0, settings...)
+			c := cluster.start(0, settings...).Connect("camera", withVersion(v), mqtttest.Persistent)
 			for qos := byte(1); qos <= 2; qos++ {
 				plain, retained := c.Message("fleet/t", pings(5<<20), qos), c.Message("fleet/t", pings(5<<20), qos)
 				retained.Retain = true
 				for _, p := range []*mqtt.Publish{plain, retained, c.Message("$delayed/1/fleet/t", pings(2000), qos)} {
 					expectSkipped(t, c, v, p)
 					expectSkipped(t, c, v, p) // a resend is not taken for a duplicate
-					if v != mqtt.V5 {
-						other := strict.Connect("other", mqtttest.V311)
-						other.MustSend(p)
-						expectEnd(t, other, v, 0)
-					}
 				}
 			}
 		})
 	}
 }
 
-func TestSkippedMessagesAreListed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := simulate(t, smallPackets, lenient).Connect("camera", mqtttest.V311)
-		c.MustSend(c.Message("t", pings(2000), 1), c.Message("t", pings(2000), 0), c.Message("t", pings(2000), 2))
-		c.Unsubscribe("other")
-		c.Ping()
-		c.Unsubscribe(topic.Skipped)
-		if p := c.Receive(); string(p.Topic) != topic.Skipped || !bytes.Equal(p.Payload, []byte{0, 1, 0, 2}) {
-			t.Errorf("got %+v", p)
+// MQTT 3 has no answer for a skipped message, so only a close ends the client's wait.
+func TestSkipEndsMQTT3Connection(t *testing.T) {
+	const grace = 5 * time.Second
+	for name, c := range map[string]struct {
+		version mqtt.Version
+		topic   string
+		size    int
+		qos     byte
+		closes  bool
+	}{
+		"QoS 1":      {mqtt.V311, "t", 20_000, 1, true},
+		"QoS 2":      {mqtt.V31, "t", 20_000, 2, true},
+		"unstorable": {mqtt.V311, "$delayed/1/t", 2000, 1, true},
+		"QoS 0":      {mqtt.V311, "t", 20_000, 0, false},
+		"MQTT 5":     {mqtt.V5, "t", 20_000, 1, false},
+	} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			s := simulate(t, "maxPacketSizeInByte=10KB", "maxDelayedBytes=1KB")
+			camera := s.Connect("camera", withVersion(c.version))
+			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos))
+			time.Sleep(grace - time.Second)
+			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos)) // postpones nothing
+			time.Sleep(2 * time.Second)
+			if c.closes {
+				expectEnd(t, camera, c.version, 0)
+			} else {
+				camera.Ping()
+			}
+			if got := strings.Contains(s.Log(), "maxPayloadSize"); got != c.closes {
+				t.Errorf("the log names maxPayloadSize: %t\n%s", got, s.Log())
+			}
+		})
+	}
+
+	testutil.Simulate(t, "slow upload", func(t *testing.T) {
+		c := simulate(t, smallPackets).Connect("camera", mqtttest.V311)
+		c.MustSend(c.Message("t", pings(2000), 1))
+		for piece := range slices.Chunk(c.Message("t", pings(2000), 1).Append(nil, mqtt.V311), 300) {
+			time.Sleep(time.Second)
+			c.SendBytes(piece)
 		}
-		c.Unsubscribe(topic.Skipped)
-		c.Ping()
+		c.Publish("t", "after", 1)
+		time.Sleep(grace)
+		expectEnd(t, c, mqtt.V311, 0)
 	})
+}
+
+// This is the remedy that the hint names for a client that resends its message forever.
+func TestMaxPayloadSizeAppliesAbovePacketLimit(t *testing.T) {
+	for _, limits := range [][]string{{smallPackets}, {"maxPacketSizeInByte=100MB", "memoryLimit=64MB"}} {
+		testutil.Simulate(t, limits[0], func(t *testing.T) {
+			s := simulate(t, append(limits, "maxPayloadSize=1000")...)
+			sub, c := s.Connect("sub"), s.Connect("camera", mqtttest.V311, mqtttest.Persistent)
+			sub.Subscribe("#", 0)
+			c.Publish("t", pings(8<<20), 1)
+			c.Publish("t", pings(8<<20), 2)
+			time.Sleep(time.Minute)
+			c.Publish("t", "small", 1)
+			sub.ExpectMessage("t", "small", 0)
+			if n := s.Node().Metric("publishes_refused_total", "too_large"); n != 2 {
+				t.Errorf("%d refusals were counted", n)
+			}
+		})
+	}
 }
 
 func TestMosquittoPacketLimitDisconnects(t *testing.T) {
 	start := func(t *testing.T, limit config.Setting, set ...string) *mqtttest.Client {
-		set = append(set, lenient, "memoryLimit=64MB", "mqttPort=0", "mqttWsPort=off", "consolePort=off", "exporterPort=off")
+		set = append(set, "memoryLimit=64MB", "mqttPort=0", "mqttWsPort=off", "consolePort=off", "exporterPort=off")
 		limit.Key = "maxPacketSizeInByte"
 		cfg, _, err := node.LoadConfig(config.Options{DataDir: t.TempDir(), Base: []config.Setting{limit}, Set: set})
 		testutil.Must(t, err)

@@ -220,14 +220,12 @@ func (s *Server) tickLanes(now uint32) {
 	s.noteWaits(now)
 }
 
-// closeWaitingConnect ends a connection whose CONNECT has waited too long in its lane. Like every
-// CONNECT that does not get its turn, it gets no CONNACK; see session/admission.go.
+// closeWaitingConnect ends a connection whose CONNECT has waited too long in its lane.
 func (c *conn) closeWaitingConnect() {
 	e := &mqtt.Error{Reason: "too many clients are connecting at once", LogFields: []any{"key", "connectTimeout"}}
 	if explain := c.s.opts.ExplainWait; explain != nil {
 		e = explain(e)
 	}
-	e.Unanswered = true
 	c.s.stats.refused.Add(1)
 	c.l.logRefusal(c.sock.peer(), e)
 	c.closeAfterFlush(e.Reason)

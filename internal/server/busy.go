@@ -7,37 +7,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// busyClient handles a connection that exceeds Options.MaxConn. It refuses the CONNECT and does
-// nothing else.
-type busyClient struct {
-	conn   session.Conn
-	silent bool // see Options.CloseInsteadOfRefusing
-}
+// busyClient handles a connection that exceeds Options.MaxConn. It waits for the CONNECT, because a
+// client may take an error in its TLS handshake for a lasting one, and then closes the connection.
+type busyClient struct{ conn session.Conn }
 
 const busyMaxPacket = 16 << 10
 
-// Packet implements Client.
+// Packet implements Client. Only a bridge gets a CONNACK, as in package session.
 func (b *busyClient) Packet(h mqtt.Header, body []byte) bool {
-	if h.Type == mqtt.CONNECT && !b.silent {
-		b.conn.Send(busyConnack(body))
+	var p mqtt.Connect
+	if h.Type == mqtt.CONNECT && p.Decode(0, h.Flags, body) == nil && p.Bridge {
+		b.conn.Send((&mqtt.Connack{Code: mqtt.ServerBusy}).Append(nil, p.Version))
 	}
 	return false
-}
-
-// busyConnack returns a CONNACK that refuses the connection, in the client's protocol version. body
-// is the body of the client's CONNECT.
-func busyConnack(body []byte) []byte {
-	level := mqtt.Version(0)
-	if name := 2; len(body) > name {
-		name += int(body[0])<<8 | int(body[1])
-		if len(body) > name {
-			level = mqtt.Version(body[name])
-		}
-	}
-	if level == mqtt.V5 {
-		return []byte{byte(mqtt.CONNACK) << 4, 3, 0, byte(mqtt.ServerBusy), 0}
-	}
-	return []byte{byte(mqtt.CONNACK) << 4, 2, 0, 3} // 3.1.1: connection refused, server unavailable
 }
 
 // BeginBatch implements Client.

@@ -124,7 +124,7 @@ func (c *conn) open() {
 		return
 	}
 	if c.overLimit {
-		c.client = &busyClient{conn: c, silent: c.s.opts.CloseInsteadOfRefusing}
+		c.client = &busyClient{conn: c}
 	} else {
 		c.client = c.s.opts.Handler.Accept(c, c.describePeer(state))
 	}

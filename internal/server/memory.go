@@ -25,7 +25,9 @@ func (c *conn) mayGrowInput() bool {
 	case c.reserved > 0 || c.s.inPool.held.Load()+int64(min(2*c.in.w, c.packetSize)) <= o.MaxPartial/2:
 		return true
 	case c.packetSize > smallPacket && int64(c.packetSize) > o.MaxPacket:
-		return c.rejectInput(noMemoryForPacket())
+		e := noMemoryForPacket()
+		e.Code = mqtt.PacketTooLarge // no retry would help, so the client must be told
+		return c.rejectInput(e)
 	}
 	return c.enter(c.s.packetLane(int32(c.packetSize)), int32(c.packetSize))
 }

@@ -23,13 +23,9 @@ type Options struct {
 
 	// MaxConn limits the number of concurrent connections [100,000]. The open file limit also
 	// applies, except to connections from Dial. Up to MaxRefusing [64] additional connections at a
-	// time are kept open to refuse their CONNECT with "server busy" ("server unavailable" in
-	// 3.1.1). Any others are closed immediately.
+	// time are kept open until their CONNECT; see busyClient. Any others are closed immediately.
 	MaxConn     int
 	MaxRefusing int
-	// CloseInsteadOfRefusing closes those connections after their CONNECT, without a CONNACK. They
-	// still complete their handshakes, because a client may take a TLS error for a lasting one.
-	CloseInsteadOfRefusing bool
 	// ReservedFiles is the number of file descriptors that the rest of the process may open [0].
 	ReservedFiles int
 

@@ -34,9 +34,6 @@ func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
 		}
 	}
 	args := []any{"reason", reason, "address", peer}
-	if e.Unanswered {
-		args = append(args, "connack", "none")
-	}
 	l.s.throttledLog.Warn("client refused", append(args, fields...)...)
 	if refused := l.s.opts.Refused; refused != nil {
 		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields, Intended: e.Intended})
@@ -64,6 +61,5 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	case maxConns < l.s.opts.MaxConn:
 		e.LogFields = []any{"limit", maxConns, "key", l.s.allConns.Key, "hint", health.OpenFileLimitLow.Hint}
 	}
-	e.Unanswered = l.s.opts.CloseInsteadOfRefusing
 	l.logRefusal(peer, limit.Explain(e, largest, nil, ""))
 }

@@ -14,8 +14,7 @@ import (
 // waiting.
 //
 // There are more such queues, for example for password checks, and ConnectTime ends the waits in
-// all of them. A CONNECT that does not get its turn is closed without a CONNACK, because some
-// client libraries reconnect after a lost connection, but never after a refusal.
+// all of them.
 
 // waitingPerSlot limits the number of waiting CONNECTs, as a multiple of Limits.PendingConnects.
 const waitingPerSlot = 32
@@ -31,10 +30,6 @@ func (t ConnectTime) ForQueues() time.Duration { return t.Left - t.Total/4 }
 // isTooShortForStore leaves room for a password check that has started at the last moment, and for
 // a device whose handshake takes most of the timeout.
 func (t ConnectTime) isTooShortForStore() bool { return t.Left < t.Total/20 }
-
-// isMostlyUsed reports whether so much time has passed that a timeout in a later step does not
-// indicate a fault of that step.
-func (t ConnectTime) isMostlyUsed() bool { return t.Left < t.Total/2 }
 
 func (l *link) connectTime() ConnectTime {
 	if conn, ok := l.conn.(TimedConn); ok {
@@ -53,7 +48,7 @@ func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry 
 
 // noTurn completes the fault of a CONNECT that has only waited for its turn.
 func (e *env) noTurn(fault *mqtt.Error) *mqtt.Error {
-	fault.Code, fault.Unanswered = mqtt.ServerBusy, true
+	fault.Code = mqtt.ServerBusy
 	return e.ExplainWait(fault)
 }
 
@@ -75,7 +70,7 @@ func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	c.mu.Unlock()
 	if needsStore(p) {
 		if c.m.diskSpeed() == store.DiskStalled {
-			return c.m.ExplainWait(&mqtt.Error{Code: mqtt.ServerUnavailable, Reason: storeTimedOut})
+			return c.m.storeTimedOut()
 		}
 		if !c.m.admission.Enter(c.waitUntil()) {
 			return c.m.tooManyConnects()

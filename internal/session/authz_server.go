@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,7 +78,7 @@ func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bo
 // authzUnavailable returns the error for a failed request to the authorization server.
 func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
 	return &mqtt.Error{
-		Code: code, Reason: authorizerUnavailable, Unanswered: errors.Is(err, auth.ErrNoTurn),
+		Code: code, Reason: authorizerUnavailable,
 		LogFields: []any{"err", err, "hint", auth.HintOf(err, "restore the server or correct httpAclUrl")},
 	}
 }

@@ -147,7 +147,7 @@ func (in *receiver) admit(messages []store.Message, ids []uint16) (n int, token 
 	if qos == 2 && in.ackDuplicateLocked(ids[0]) {
 		return 0, 0, nil
 	}
-	if err := in.awaitQuotaLocked(); err != nil || !in.takesPublishesLocked() {
+	if err := in.awaitQuotaLocked(qos); err != nil || !in.takesPublishesLocked() {
 		return 0, 0, err
 	}
 
@@ -157,7 +157,7 @@ func (in *receiver) admit(messages []store.Message, ids []uint16) (n int, token 
 			continue
 		}
 		q := in.qos2.edit()
-		if q.received.Get(ids[n]) != nil {
+		if q.received.Get(ids[n]) != nil || !in.mayHoldMoreQoS2Locked() {
 			break
 		}
 		in.beginReceivingLocked(ids[n])

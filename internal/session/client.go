@@ -35,7 +35,6 @@ type Client struct {
 
 	// These fields are set while CONNECT is handled. Only the reader goroutine changes them later.
 	keepAlive uint16         // seconds
-	bridge    bool           // mqtt.Connect.Bridge
 	migrates  bool           // new subscriptions start at the positions from Options.Missed
 	unresumed *store.Session // a stored session that could not be resumed; Closed restores it
 

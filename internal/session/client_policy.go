@@ -22,8 +22,6 @@ type clientPolicy struct {
 	Listener
 	tag uint32 // see store.Will.Listener
 
-	lenient Leniency
-
 	rules           atomic.Pointer[acl.Rules] // replaces Listener.Rules; see Manager.SetRules
 	checkDeliveries bool                      // see Options.CheckDeliveries
 	bans            *ban.List                 // may be nil
@@ -38,6 +36,8 @@ type clientPolicy struct {
 	memory          *memory.Pressure // a shortage refuses new subscriptions; may be nil
 	budgetsPayloads bool             // large payloads count toward Limits.CatchUpBytes
 	announcesQuota  bool             // an MQTT 5 client learns the Receive Maximum from CONNACK
+	// A subscription waits for room on a full disk; see subscribe_held.go.
+	holdsSubscriptions bool
 
 	p2p   bool         // see Options.P2P
 	event func(*Event) // see Options.Event; may be nil
@@ -51,7 +51,6 @@ func newListenerPolicy(o *Options, name string, l Listener) *clientPolicy {
 	p := &clientPolicy{
 		Listener:        l,
 		tag:             crc32.ChecksumIEEE([]byte(name)), // 0 for ""
-		lenient:         o.Leniency,
 		checkDeliveries: o.CheckDeliveries,
 		bans:            o.Bans,
 		validator:       o.Validator,
@@ -66,6 +65,8 @@ func newListenerPolicy(o *Options, name string, l Listener) *clientPolicy {
 		event:           o.Event,
 		liveQueue:       pool.Live,
 		backlogQueue:    pool.Backlog,
+
+		holdsSubscriptions: true,
 	}
 	p.rules.Store(l.Rules)
 	p.Rules, p.AssignedIDPrefix = nil, cmp.Or(l.AssignedIDPrefix, "auto-")

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"math"
 	"time"
 
@@ -219,13 +218,10 @@ func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 	if c.hasGivenUp() {
 		return c.m.gaveUp()
 	}
-	if fault := c.checkTimeout(will.MayCancel(early)); fault != nil {
+	if fault := c.checkTimeout(); fault != nil {
 		return fault
 	}
 
-	c.mu.Lock()
-	c.storeHadTime = !c.connectTime().isMostlyUsed()
-	c.mu.Unlock()
 	old, err := c.connect(p, early, w)
 	if err != nil {
 		return c.connackFault(err)
@@ -320,7 +316,7 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 	if c.hasGivenUp() {
 		return c.m.gaveUp()
 	}
-	return c.checkTimeout(true)
+	return c.checkTimeout()
 }
 
 // connackFault converts a store error into an error whose reason code is valid in CONNACK.
@@ -332,7 +328,6 @@ func (c *Client) connackFault(err error) *mqtt.Error {
 	case mqtt.UnspecifiedError, mqtt.TopicNameInvalid:
 		e.Code = mqtt.ServerUnavailable
 	}
-	e.Unanswered = errors.Is(err, store.ErrNoTurn)
 	return e
 }
 

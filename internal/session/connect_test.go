@@ -256,7 +256,7 @@ func TestConnectMaxSessions(t *testing.T) {
 		if _, ack := b.tryConnect(mqtt.V5, "c", keep); ack.Code != mqtt.QuotaExceeded {
 			t.Fatalf("CONNACK %v", ack.Code)
 		}
-		if _, ack := b.tryConnect(mqtt.V311, "c", keep); ack.Code != mqtt.ServerUnavailable {
+		if _, ack := b.tryConnect(mqtt.V311, "c", keep); ack.Code != mqtt.QuotaExceeded {
 			t.Fatalf("CONNACK %v", ack.Code)
 		}
 		b.connect(mqtt.V5, "c")

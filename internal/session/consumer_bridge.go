@@ -35,8 +35,8 @@ func (c *Consumer) TakeMissed() (names map[string]bool) {
 // are disabled or, at QoS 0, do not fit. It returns an error if no client may publish p.
 func (c *Consumer) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 	p.Retain = p.Retain && c.m.opts.Capabilities.Retain
-	if policy := &c.m.opts.Policy; policy.exceedsPayload(p.Payload) {
-		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, p.Payload)
+	if policy := &c.m.opts.Policy; policy.exceedsPayload(len(p.Payload)) {
+		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, len(p.Payload))
 	}
 	if p.Retain && p.QoS == 0 { // no acknowledgment would report it
 		p.Retain = c.env.applyRetainQuota(&store.Message{

@@ -10,10 +10,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// With Leniency.CopyPerIdentifier, a message that matches subscriptions with different identifiers
-// is sent once for each of them [MQTT-3.3.4-5]. All copies enter the send window together, so the
-// stored progress passes the message only when it lists every copy that is not acknowledged. The
-// copies for which the client has no room yet wait in memory.
+// A message that matches subscriptions with different identifiers is sent once for each of them
+// [MQTT-3.3.4-5]. Node-RED drops a message that has several, and libmosquitto disconnects. All
+// copies enter the send window together, so the stored progress passes the message only when it
+// lists every copy that is not acknowledged. The copies for which the client has no room yet wait
+// in memory.
 //
 // A QoS 2 message of a persistent session is not split. Each copy would need its own Send2 change,
 // and after a crash between two of them, store.Session.Sent2 would keep the second from starting.
@@ -23,9 +24,7 @@ const maxCopies = 16
 
 // sendsCopies reports whether the client gets a packet for each identifier. An MQTT 3 client can
 // resume a session that has identifiers, but never sees them.
-func (out *sender) sendsCopies() bool {
-	return out.policy.lenient.CopyPerIdentifier && out.version == mqtt.V5
-}
+func (out *sender) sendsCopies() bool { return out.version == mqtt.V5 }
 
 // splitLocked applies the rule again for each of the given identifiers, which are sorted, so that
 // each copy has the QoS and the options of its own subscriptions [MQTT-3.3.4-2]. The result is

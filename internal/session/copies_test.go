@@ -15,8 +15,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-func withCopies(b *broker) { b.leniency = Leniency{CopyPerIdentifier: true} }
-
 func oneAtATime(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 
 func (cl *client) subscribeAs(id uint32, filter string, qos byte, change ...func(*mqtt.SubscribeFilter)) {
@@ -39,6 +37,14 @@ func (cl *client) wantCopy(payload string, qos byte, ids ...uint32) *mqtt.Publis
 	return p
 }
 
+// resumeWithoutCopies replaces the connection of the subscriber with one that gets whole messages.
+// They are stored like those that version 0.8 has sent with several identifiers.
+func (b *broker) resumeWithoutCopies() *client {
+	b.t.Helper()
+	sub, _ := b.connect(mqtt.V311, "sub", keep)
+	return sub
+}
+
 // overlapping connects a subscriber with the identifiers 1, 2 and 3 for a/b, and a publisher.
 func (b *broker) overlapping(qos byte, change ...func(*mqtt.Connect)) (sub, pub *client) {
 	b.t.Helper()
@@ -51,23 +57,20 @@ func (b *broker) overlapping(qos byte, change ...func(*mqtt.Connect)) (sub, pub 
 }
 
 func TestEqualIdentifiersAppearOnce(t *testing.T) {
-	for _, leniency := range []Leniency{{}, Lenient()} {
-		testutil.Simulate(t, fmt.Sprint(leniency.CopyPerIdentifier), func(t *testing.T) {
-			b := newBroker(t, func(b *broker) { b.leniency = leniency })
-			sub, _ := b.connect(mqtt.V5, "sub")
-			sub.subscribeAs(7, "a/#", 0)
-			sub.subscribeAs(7, "a/+", 1)
-			sub.send("a/b", "x", 0)
-			sub.wantCopy("x", 0, 7)
-			sub.nothing()
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		sub, _ := newBroker(t).connect(mqtt.V5, "sub")
+		sub.subscribeAs(7, "a/#", 0)
+		sub.subscribeAs(7, "a/+", 1)
+		sub.send("a/b", "x", 0)
+		sub.wantCopy("x", 0, 7)
+		sub.nothing()
+	})
 }
 
 // Each copy has the QoS and the RETAIN flag of its own subscriptions [MQTT-3.3.4-2] [MQTT-3.3.4-5].
 func TestCopyPerIdentifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies, meta)
+		b := newBroker(t, meta)
 		sub, _ := b.connect(mqtt.V5, "sub")
 		sub.subscribeAs(9, "#", 2, func(f *mqtt.SubscribeFilter) { f.RetainAsPublished = true })
 		sub.subscribeAs(5, "a/#", 0)
@@ -93,7 +96,7 @@ func TestCopyPerIdentifier(t *testing.T) {
 func TestCopiesObeyReceiveMaximum(t *testing.T) {
 	for _, qos := range []byte{1, 2} {
 		testutil.Simulate(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
-			sub, pub := newBroker(t, withCopies).overlapping(qos, oneAtATime)
+			sub, pub := newBroker(t).overlapping(qos, oneAtATime)
 			pub.send("a/b", "live", qos)
 			pub.send("a/b", "from the log", qos)
 			for _, payload := range []string{"live", "from the log"} {
@@ -114,7 +117,7 @@ func TestCopiesObeyReceiveMaximum(t *testing.T) {
 // A device's "online" must not reach a subscription before the will that preceded it.
 func TestQoS0WaitsForCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sub, pub := newBroker(t, withCopies).overlapping(1, oneAtATime)
+		sub, pub := newBroker(t).overlapping(1, oneAtATime)
 		pub.send("a/b", "offline", 1)
 		pub.send("a/b", "online", 0)
 		for id := range uint32(3) {
@@ -129,7 +132,7 @@ func TestQoS0WaitsForCopies(t *testing.T) {
 func TestCopiesWaitForOlderQoS2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, with := hooked()
-		sub, pub := newBroker(t, withCopies, with).overlapping(2, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 3 })
+		sub, pub := newBroker(t, with).overlapping(2, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 3 })
 		pub.send("a", "takes a place", 1)
 		other := sub.wantPublish("a", "takes a place", 1)
 		came, release := h.hold(t, store.Send2, "sub")
@@ -146,43 +149,39 @@ func TestCopiesWaitForOlderQoS2(t *testing.T) {
 	})
 }
 
-// Exactly the unacknowledged copies are resent, with their packet IDs, whether or not the next node
-// sends copies itself [MQTT-4.4.0-1].
+// Exactly the unacknowledged copies are resent, with their packet IDs [MQTT-4.4.0-1].
 func TestCopiesAreResent(t *testing.T) {
-	for _, lenient := range []bool{true, false} {
-		testutil.Simulate(t, fmt.Sprint("lenient afterward: ", lenient), func(t *testing.T) {
-			b := newBroker(t, withCopies)
-			sub, pub := b.overlapping(1, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
-			pub.send("a/b", "x", 1)
-			first := sub.wantCopy("x", 1, 1)
-			sub.accept(sub.wantCopy("x", 1, 2))
-			third := sub.wantCopy("x", 1, 3)
-			sub.gone()
-			if s, err := b.store.Load("sub"); err != nil || len(s.Inflight) != 2 || len(s.InflightMessages()) != 1 {
-				t.Fatalf("stored %+v, %v; want two copies of one message", s, err)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		sub, pub := b.overlapping(1, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
+		pub.send("a/b", "x", 1)
+		first := sub.wantCopy("x", 1, 1)
+		sub.accept(sub.wantCopy("x", 1, 2))
+		third := sub.wantCopy("x", 1, 3)
+		sub.gone()
+		if s, err := b.store.Load("sub"); err != nil || len(s.Inflight) != 2 || len(s.InflightMessages()) != 1 {
+			t.Fatalf("stored %+v, %v; want two copies of one message", s, err)
+		}
 
-			b.leniency.CopyPerIdentifier = lenient
-			b.restart()
-			sub, _ = b.connect(mqtt.V5, "sub", keep, oneAtATime)
-			for _, sent := range []*mqtt.Publish{first, third} {
-				p := sub.wantCopy("x", 1, sent.SubscriptionIDs...)
-				if !p.Dup || p.PacketID != sent.PacketID {
-					t.Errorf("resent with DUP %t and packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
-				}
-				sub.nothing()
-				sub.accept(p)
+		b.restart()
+		sub, _ = b.connect(mqtt.V5, "sub", keep, oneAtATime)
+		for _, sent := range []*mqtt.Publish{first, third} {
+			p := sub.wantCopy("x", 1, sent.SubscriptionIDs...)
+			if !p.Dup || p.PacketID != sent.PacketID {
+				t.Errorf("resent with DUP %t and packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
 			}
 			sub.nothing()
-		})
-	}
+			sub.accept(p)
+		}
+		sub.nothing()
+	})
 }
 
 // No checkpoint or progress record passes a copy that has not even been sent.
 func TestWaitingCopiesSurviveACrash(t *testing.T) {
 	for _, idle := range []time.Duration{2 * time.Second, 10 * time.Second} {
 		testutil.Simulate(t, idle.String(), func(t *testing.T) {
-			b := newBroker(t, withCopies, runningClock)
+			b := newBroker(t, runningClock)
 			sub, pub := b.overlapping(1, keep, oneAtATime)
 			testutil.WaitUntil(time.Now().Add(idle))
 			pub.send("a/b", "x", 1)
@@ -203,14 +202,14 @@ func TestWaitingCopiesSurviveACrash(t *testing.T) {
 }
 
 // libmosquitto would otherwise disconnect on the same resend after every reconnect.
-func TestResendIsSplitOnceTheKeyIsOn(t *testing.T) {
+func TestResendOfWholeMessageIsSplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
-		sub, pub := b.overlapping(1, keep)
+		_, pub := b.overlapping(1, keep)
+		sub := b.resumeWithoutCopies()
 		pub.send("a/b", "older", 1)
 		pub.send("a/b", "newer", 1)
-		sub.wantCopy("older", 1, 1, 2, 3)
-		withCopies(b)
+		sub.wantCopy("older", 1)
 		b.restart()
 
 		// The order also holds if the connection ends between the two messages.
@@ -229,7 +228,7 @@ func TestResendIsSplitOnceTheKeyIsOn(t *testing.T) {
 
 func TestRetainedResendKeepsItsIdentifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies, meta)
+		b := newBroker(t, meta)
 		sub, pub := b.overlapping(1, keep)
 		pub.send("a/b", "x", 1, retain)
 		for id := range uint32(3) {
@@ -246,7 +245,7 @@ func TestRetainedResendKeepsItsIdentifier(t *testing.T) {
 
 func TestCopiesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies)
+		b := newBroker(t)
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
 		const name, filters = "a/b/c/d/e", maxCopies + 2
 		for id := range uint32(filters) {
@@ -280,7 +279,7 @@ func TestCopiesAreBounded(t *testing.T) {
 
 func TestNoCopiesWithoutVisibleIdentifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies, withP2P)
+		b := newBroker(t, withP2P)
 		sub, pub := b.overlapping(1, keep)
 		sub.gone()
 		sub, _ = b.connect(mqtt.V311, "sub", keep)
@@ -300,7 +299,7 @@ func TestNoCopiesWithoutVisibleIdentifiers(t *testing.T) {
 func TestDeliveryDoesNotAllocate(t *testing.T) {
 	for name, ids := range map[string][]uint32{"no identifiers": {0, 0}, "one identifier": {1, 1}, "copies": {1, 2}} {
 		testutil.Simulate(t, name, func(t *testing.T) {
-			c := newBroker(t, withCopies).m.Accept(&sink{}, Peer{})
+			c := newBroker(t).m.Accept(&sink{}, Peer{})
 			defer c.Closed("")
 			connect := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("sub"), ReceiveMaximum: 10}
 			feed(c, connect.Append(nil, mqtt.V5))
@@ -321,7 +320,7 @@ func TestDeliveryDoesNotAllocate(t *testing.T) {
 
 func TestWaitingCopiesNeedPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies, ruled(rulesOf(t, "topic #")))
+		b := newBroker(t, ruled(rulesOf(t, "topic #")))
 		sub, pub := b.overlapping(1, oneAtATime)
 		pub.send("a/b", "x", 1)
 		first := sub.wantCopy("x", 1, 1)

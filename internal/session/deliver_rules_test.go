@@ -151,7 +151,7 @@ func TestMessageExpiresBeforeLiveDelivery(t *testing.T) {
 // A subscription without an identifier gets a copy of its own too.
 func TestCopyForSubscriptionWithoutIdentifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sub, _ := newBroker(t, withCopies).connect(mqtt.V5, "sub")
+		sub, _ := newBroker(t).connect(mqtt.V5, "sub")
 		sub.subscribe("a/#", 0)
 		sub.subscribeAs(1, "a/+", 0)
 		sub.send("a/b", "x", 0)

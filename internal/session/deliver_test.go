@@ -15,32 +15,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Overlapping subscriptions produce one delivery, with the highest QoS and all subscription
-// identifiers [MQTT-3.3.4-2 to -4].
+// Overlapping subscriptions without identifiers produce one delivery, with the highest QoS
+// [MQTT-3.3.4-2].
 func TestDeliverOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		sub, _ := b.connect(mqtt.V5, "sub")
-		subscribe := func(filter string, qos byte, id uint32) {
-			sub.packet(&mqtt.Subscribe{
-				PacketID: 1, SubscriptionID: id, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}},
-			})
-			sub.next(mqtt.SUBACK, &mqtt.Suback{Type: mqtt.SUBACK})
-		}
-		subscribe("a/#", 0, 11)
-		subscribe("a/+", 2, 12)
-		subscribe("a/b", 1, 13)
+		sub.subscribe("a/#", 0)
+		sub.subscribe("a/+", 2)
+		sub.subscribe("a/b", 1)
 		pub, _ := b.connect(mqtt.V311, "pub")
 		pub.send("a/b", "x", 1)
-		p := sub.wantPublish("a/b", "x", 1)
-		ids := slices.Sorted(slices.Values(p.SubscriptionIDs))
-		if !slices.Equal(ids, []uint32{11, 12, 13}) {
-			t.Fatalf("subscription identifiers %v", ids)
-		}
+		sub.wantPublish("a/b", "x", 1)
 		pub.send("a/c", "y", 2)
-		if p := sub.wantPublish("a/c", "y", 2); len(p.SubscriptionIDs) != 2 {
-			t.Fatalf("subscription identifiers %v", p.SubscriptionIDs)
-		}
+		sub.wantPublish("a/c", "y", 2)
 		sub.nothing()
 	})
 }

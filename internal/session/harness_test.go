@@ -51,7 +51,7 @@ type broker struct {
 	m               *Manager
 	caps            Capabilities
 	limits          Limits
-	leniency        Leniency
+	refusals        sync.Map // by client ID, the code of the last refused CONNECT
 	pressure        memory.Pressure
 	hasRoomFor      func([]byte, bool) bool
 	grace           time.Duration // Options.WillGrace
@@ -162,7 +162,12 @@ func (b *broker) start() {
 		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace,
 		ServerReference: func() string { return b.serverReference },
 		Chains:          b.chains, Memory: &b.pressure, HasRoomFor: b.hasRoomFor, OrderedGroups: b.ordered,
-		ShowPublishersTo: b.showPublishersTo, Leniency: b.leniency,
+		ShowPublishersTo: b.showPublishersTo,
+		Report: func(r *Report) {
+			if r.What == ReportRefused {
+				b.refusals.Store(r.Client, r.Error.Code)
+			}
+		},
 	})
 	if err != nil {
 		b.t.Fatal(err)
@@ -419,9 +424,32 @@ func (b *broker) tryConnect(v mqtt.Version, id string, change ...func(*mqtt.Conn
 		f(p)
 	}
 	cl.packet(p)
+	return cl, cl.connack()
+}
+
+// connack returns the answer to a CONNECT. A temporary refusal must only close the connection, so
+// the result then has the code that the broker has reported.
+func (cl *client) connack() *mqtt.Connack {
+	cl.t.Helper()
 	ack := &mqtt.Connack{}
-	cl.next(mqtt.CONNACK, ack)
-	return cl, ack
+	select {
+	case r := <-cl.got:
+		cl.ahead = append(cl.ahead, r)
+	case <-cl.closed:
+	case <-time.After(testutil.Timeout):
+		cl.t.Fatal("the CONNECT was neither answered nor closed")
+	}
+	testutil.Settle(cl.t)
+	if len(cl.ahead)+len(cl.got) > 0 {
+		cl.next(mqtt.CONNACK, ack)
+		return ack
+	}
+
+	code, _ := cl.b.refusals.Load(cl.c.id)
+	if ack.Code, _ = code.(mqtt.ReasonCode); !isTemporary(ack.Code) {
+		cl.t.Fatalf("the connection was closed without a CONNACK, for the cause %v", code)
+	}
+	return ack
 }
 
 // keep modifies a CONNECT so that it requests a persistent session and resumes any existing one.
@@ -479,8 +507,19 @@ func (cl *client) wantAck(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 	}
 }
 
+// wantDisconnect requires that the broker ends the connection with the given code. A temporary one
+// must not be sent.
 func (cl *client) wantDisconnect(code mqtt.ReasonCode) {
 	cl.t.Helper()
+	if isTemporary(code) {
+		cl.wantOnlyClose()
+		cl.c.mu.Lock()
+		defer cl.c.mu.Unlock()
+		if cl.c.ending.Code != code {
+			cl.t.Fatalf("the connection ended with %+v, want %v", cl.c.ending, code)
+		}
+		return
+	}
 	d := &mqtt.Disconnect{}
 	cl.next(mqtt.DISCONNECT, d)
 	if d.Code != code {

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"errors"
 	"sync"
 	"time"
 
@@ -55,7 +54,7 @@ type link struct {
 	// A publish was refused, and the connection is about to be closed. See receiver_full.go.
 	ignoresPublishes bool
 	connackState     connackState
-	storeHadTime     bool   // see storeTimedOutLocked
+	bridge           bool   // mqtt.Connect.Bridge; constant after CONNECT
 	otherAcks        uint16 // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
 	// These fit into padding here. listed and listedAt belong to login, and mu guards neither.
 	listed   bool        // auth.Identity.Listed
@@ -152,7 +151,8 @@ func (l *link) closeConnLocked(notify bool) {
 }
 
 // encodeDisconnectLocked returns a DISCONNECT with the reason in l.ending. It returns nil for an
-// MQTT 3 client, and in the cases that Leniency.CloseWithoutNotice describes.
+// MQTT 3 client, and for a temporary cause unless the packet names another server. Old versions of
+// libmosquitto take a DISCONNECT for their own, and exit.
 func (l *link) encodeDisconnectLocked() []byte {
 	if l.version != mqtt.V5 {
 		return nil
@@ -170,8 +170,7 @@ func (l *link) encodeDisconnectLocked() []byte {
 	}
 
 	// A node that was declared dead uses the code of a takeover, but the client has to return.
-	mayReturn := isTemporary(d.Code) || l.ending.Reason == declaredDead
-	if mayReturn && l.policy.lenient.CloseWithoutNotice {
+	if isTemporary(d.Code) || l.ending.Reason == declaredDead {
 		return nil
 	}
 	return l.encodeLocked(&d)
@@ -280,11 +279,12 @@ func (l *link) getsConnack(why *mqtt.Error) bool {
 	return l.version == mqtt.V5 || (why.Code != mqtt.MalformedPacket && why.Code != mqtt.ProtocolError) // [MQTT-3.1.4-1 in 3.1.1]
 }
 
-// withholdsConnack reports whether a refused client is only disconnected, so that it tries again.
+// withholdsConnack reports whether a refused client is only disconnected. MQTT.js and libmosquitto
+// reconnect after a lost connection, but never after a refusal. A bridge retries after both, and
+// takes a close to mean that the broker does not know its flag.
 func (l *link) withholdsConnack(why *mqtt.Error) bool {
 	// A will that is too large shares its code with a full store, but no later attempt would help.
-	mayReturn := isTemporary(why.Code) && !errors.Is(why.Cause(), store.ErrTooLarge)
-	return why.Unanswered || (mayReturn && l.policy.lenient.CloseInsteadOfRefusing)
+	return isTemporary(why.Code) && !store.IsPermanent(why.Cause()) && !l.bridge
 }
 
 // isTemporary reports whether a code in CONNACK or DISCONNECT stands for an outage or a limit,
@@ -306,7 +306,15 @@ func (l *link) endForStoreLocked(err error) {
 		l.report(msgDisconnected, e)
 		e.Code = mqtt.UnspecifiedError
 	}
-	l.endLocked(e.Code, e.Reason)
+	l.endLocked(disconnectCode(e.Code, err), e.Reason)
+}
+
+// disconnectCode replaces a temporary code, which would not be sent, if no retry can cure err.
+func disconnectCode(code mqtt.ReasonCode, err error) mqtt.ReasonCode {
+	if isTemporary(code) && store.IsPermanent(err) {
+		return mqtt.ImplementationSpecific
+	}
+	return code
 }
 
 // sendAckLocked sends a PUBACK, PUBREC, PUBREL or PUBCOMP. Unlike sendPacketLocked, it does not

@@ -4,22 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
-
-// withAndWithoutLeniency runs a test on the fake clock for both values of lenientMqtt.
-func withAndWithoutLeniency(t *testing.T, name string, test func(t *testing.T, lenient bool, configure func(*broker))) {
-	for _, leniency := range []Leniency{{}, Lenient()} {
-		lenient := leniency != Leniency{}
-		testutil.Simulate(t, fmt.Sprintf("%s/lenient=%t", name, lenient), func(t *testing.T) {
-			test(t, lenient, func(b *broker) { b.leniency = leniency })
-		})
-	}
-}
 
 // wantOnlyClose fails the test unless the connection is closed without a further packet.
 func (cl *client) wantOnlyClose() {
@@ -77,12 +68,14 @@ func TestTemporaryRefusalsBecomeCloses(t *testing.T) {
 		"denied will":          {configure: authorizedBy(&fakeAuthorizer{denied: []string{""}}), code: mqtt.NotAuthorized, lasting: true},
 		"ID of another user":   {cause: storeFails(store.ErrPrincipal), code: mqtt.NotAuthorized, lasting: true},
 		"will above the limit": {cause: storeFails(store.ErrTooLarge), code: mqtt.QuotaExceeded, lasting: true},
+		"unstorable will":      {cause: storeFails(store.ErrTopic), code: mqtt.ServerUnavailable, lasting: true},
 	} {
-		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-			withAndWithoutLeniency(t, fmt.Sprint(name, "/", v), func(t *testing.T, lenient bool, configure func(*broker)) {
+		for _, p := range []*mqtt.Connect{{Version: mqtt.V311}, {Version: mqtt.V311, Bridge: true}, {Version: mqtt.V5}} {
+			v := p.Version
+			testutil.Simulate(t, fmt.Sprint(name, "/", v, "/bridge=", p.Bridge), func(t *testing.T) {
 				var log testutil.LogBuffer
 				h, hook := hooked()
-				b := newBroker(t, configure, hook, meta, logTo(&log), func(b *broker) {
+				b := newBroker(t, hook, meta, logTo(&log), func(b *broker) {
 					if c.configure != nil {
 						c.configure(b)
 					}
@@ -94,13 +87,13 @@ func TestTemporaryRefusalsBecomeCloses(t *testing.T) {
 				counter := &b.m.stats.Refused[refusal(c.code)]
 				before := counter.Load()
 
-				p := &mqtt.Connect{Version: v, ClientID: []byte("device"), ReceiveMaximum: 1}
+				p.ClientID, p.ReceiveMaximum = []byte("device"), 1
 				keep(p)
 				withPassword("right")(p)
 				withWill(0)(p)
 				cl := b.dial(v)
 				cl.packet(p)
-				silent := lenient && !c.lasting
+				silent := !c.lasting && !p.Bridge
 				if !silent {
 					got := cl.packetOf(mqtt.CONNACK).body[1]
 					if want := c.code; (v == mqtt.V5 && got != byte(want)) || (v != mqtt.V5 && got != want.ReturnCode()) {
@@ -123,10 +116,10 @@ func TestTemporaryRefusalsBecomeCloses(t *testing.T) {
 
 // Only the log can explain a CONNECT that another node has overtaken, if it gets no CONNACK.
 func TestOvertakenConnectIsLogged(t *testing.T) {
-	testutil.Simulate(t, "lenient", func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var log testutil.LogBuffer
 		h, hook := hooked()
-		b := newBroker(t, hook, logTo(&log), func(b *broker) { b.leniency = Lenient() })
+		b := newBroker(t, hook, logTo(&log))
 		h.load = func() { b.m.ownerChanged("device") }
 		cl := b.dial(mqtt.V5)
 		cl.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("device"), ReceiveMaximum: 1, SessionExpiry: 60})
@@ -156,6 +149,14 @@ func TestTemporaryDisconnectsBecomeCloses(t *testing.T) {
 			cl.c.InvalidPacket(cl.c.shortOfMemory(mqtt.QuotaExceeded, nil))
 		}},
 
+		"unstorable change": {code: mqtt.ImplementationSpecific, isKept: true, end: func(cl *client, h *hooks) {
+			h.set(func(*store.Change) error { return store.ErrTooLarge })
+			defer h.set(nil)
+			cl.packet(&mqtt.Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte("a")}})
+		}},
+		"too many properties": {code: mqtt.PacketTooLarge, isKept: true, end: func(cl *client, _ *hooks) {
+			cl.packet(&mqtt.Publish{Topic: []byte("a"), User: make([]mqtt.UserProperty, 5000)})
+		}},
 		"redirect":   {end: shutDown, reference: "other:1883", code: mqtt.UseAnotherServer, isKept: true},
 		"takeover":   {end: func(cl *client, _ *hooks) { cl.b.connect(mqtt.V5, "device") }, code: mqtt.SessionTakenOver, isKept: true},
 		"other node": {end: func(cl *client, _ *hooks) { cl.b.m.ownerChanged("device") }, code: mqtt.SessionTakenOver, isKept: true},
@@ -163,15 +164,15 @@ func TestTemporaryDisconnectsBecomeCloses(t *testing.T) {
 		"operator":   {end: func(cl *client, _ *hooks) { cl.c.Disconnect() }, code: mqtt.AdministrativeAction, isKept: true},
 		"violation":  {end: func(cl *client, _ *hooks) { cl.bytes([]byte{0xD0, 0}) }, code: mqtt.ProtocolError, isKept: true},
 	} {
-		withAndWithoutLeniency(t, name, func(t *testing.T, lenient bool, configure func(*broker)) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			h, hook := hooked()
 			events, record := recordEvents()
-			b := newBroker(t, configure, hook, record, func(b *broker) { b.serverReference = c.reference })
+			b := newBroker(t, hook, record, func(b *broker) { b.serverReference = c.reference })
 			cl, _ := b.connect(mqtt.V5, "device", keep)
 			cl.subscribe("a", 1)
 
 			c.end(cl, h)
-			if c.isKept || !lenient {
+			if c.isKept {
 				cl.wantDisconnect(c.code)
 			}
 			cl.wantOnlyClose()

@@ -108,9 +108,7 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 	}
 	facts = append(facts, "hint", auth.HintOf(who.Err, result.Hint()))
 	isDeleted := errors.Is(who.Err, auth.ErrUserDeleted)
-	return &mqtt.Error{
-		Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: isDeleted, Unanswered: result == auth.Busy,
-	}
+	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts, Intended: isDeleted}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {

@@ -35,7 +35,6 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
-	Leniency     Leniency
 	// IsolateUsers limits each user to its share of the resources (quota.go), and keeps a client ID
 	// with its user (owner_rule.go).
 	IsolateUsers bool
@@ -168,7 +167,9 @@ type Options struct {
 // in brackets.
 type Limits struct {
 	MaxPacket      int // maximum size of an incoming packet, in bytes [1 MiB]
-	ReceiveMaximum int // QoS 1 and 2 messages in flight from a client [1024]
+	ReceiveMaximum int // announced to clients; see awaitQuotaLocked [32,767]
+	// A PUBLISH above MaxPacket ends its connection at once, instead of being skipped.
+	ClosesAboveMaxPacket bool
 	// QoS 1 and 2 messages in flight to a client, even if its Receive Maximum is higher [1024]
 	SendWindow    int
 	OldSendWindow int   // QoS 2 messages in flight to an MQTT 3 client [20]
@@ -205,7 +206,7 @@ func (l Limits) withDefaults() Limits {
 		}
 	}
 	def(&l.MaxPacket, 1<<20)
-	def(&l.ReceiveMaximum, 1024)
+	def(&l.ReceiveMaximum, math.MaxInt16)
 	def(&l.SendWindow, 1024)
 	def(&l.OldSendWindow, 20)
 	def(&l.PendingConnects, 1024)

@@ -135,7 +135,7 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 	} else {
 		request := &store.Change{
 			Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: expiry, Clean: p.CleanStart, Will: will,
-			WaitUntil: c.waitInStoreUntil, Yields: true,
+			WaitUntil: c.waitUntil, Yields: true,
 		}
 		old, err = c.m.opts.Store.Connect(request)
 		// If the client has given up on this node, the other connection is its next attempt.

@@ -58,7 +58,6 @@ func (c *Client) handle(h mqtt.Header, body []byte) error {
 	case mqtt.SUBSCRIBE:
 		return c.subscribe(h, body)
 	case mqtt.UNSUBSCRIBE:
-		c.in.listSkipped(h, body)
 		return c.unsubscribe(h, body)
 	case mqtt.PINGREQ:
 		c.conn.Send(pingresp[:]) // [MQTT-3.12.4-1]

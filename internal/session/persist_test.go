@@ -184,16 +184,12 @@ func TestQoS2InOnce(t *testing.T) {
 				}
 				end(b)
 				pub, _ = b.connect(mqtt.V5, "pub", keep)
-				want := mqtt.Success
-				switch step {
-				case 0: // the client did not see PUBREC
+				if step == 0 { // the client did not see PUBREC
 					pub.publish("t", "x", 2, 7, func(p *mqtt.Publish) { p.Dup = true })
 					pub.wantAck(mqtt.PUBREC, 7, mqtt.Success)
-				case 2:
-					want = mqtt.PacketIDNotFound
 				}
 				pub.ack(mqtt.PUBREL, 7)
-				pub.wantAck(mqtt.PUBCOMP, 7, want)
+				pub.wantAck(mqtt.PUBCOMP, 7, mqtt.Success)
 				sub, _ = b.connect(mqtt.V5, "sub", keep)
 				sub.accept(sub.wantPublish("t", "x", 2))
 				sub.nothing()
@@ -256,7 +252,7 @@ func TestSubscribeNotStored(t *testing.T) {
 		b := newBroker(t, with)
 		full := func(c *store.Change) error {
 			if c.Kind == store.Subscribe || c.Kind == store.Unsubscribe {
-				return store.ErrFull
+				return store.ErrQuota // unlike ErrFull, it makes no subscription wait
 			}
 			return nil
 		}

@@ -35,32 +35,31 @@ func (o *Policy) checkConnect(id string, p *mqtt.Connect) *mqtt.Error {
 			Code: mqtt.NotAuthorized, Reason: "the client ID lacks the required prefix", LogFields: []any{"key", "requiredClientIdPrefix"},
 		}
 	}
-	if p.HasWill && o.exceedsPayload(p.Will.Payload) {
-		return o.payloadTooLarge(mqtt.PacketTooLarge, string(p.Will.Topic), p.Will.Payload)
+	if p.HasWill && o.exceedsPayload(len(p.Will.Payload)) {
+		return o.payloadTooLarge(mqtt.PacketTooLarge, string(p.Will.Topic), len(p.Will.Payload))
 	}
 	return nil
 }
 
-func (o *Policy) exceedsPayload(payload []byte) bool {
-	return o.MaxPayload > 0 && len(payload) > o.MaxPayload
-}
+func (o *Policy) exceedsPayload(size int) bool { return o.MaxPayload > 0 && size > o.MaxPayload }
 
-func (o *Policy) payloadTooLarge(code mqtt.ReasonCode, name string, payload []byte) *mqtt.Error {
+func (o *Policy) payloadTooLarge(code mqtt.ReasonCode, name string, size int) *mqtt.Error {
 	return &mqtt.Error{
 		Code: code, Reason: "the payload is too large",
-		LogFields: []any{"topic", name, "size", len(payload), "limit", o.MaxPayload, "key", "maxPayloadSize"},
+		LogFields: []any{"topic", name, "size", size, "limit", o.MaxPayload, "key", "maxPayloadSize"},
 	}
 }
 
-// dropLargePayload refuses a PUBLISH that exceeds Policy.MaxPayload. An MQTT 3 client gets a normal
-// acknowledgment, because it would otherwise send the same message again after every reconnect.
-func (in *receiver) dropLargePayload(p *mqtt.Publish, name string) error {
+// dropLargePayload reports a PUBLISH that exceeds Policy.MaxPayload, and returns its answer. An
+// MQTT 3 client gets a normal acknowledgment, because it would otherwise send the same message
+// again after every reconnect.
+func (in *receiver) dropLargePayload(name string, size int) mqtt.ReasonCode {
 	in.env.stats.Rejected[RejectedLarge].Add(1)
 	// PUBACK has no code for the size
-	e := in.env.opts.Policy.payloadTooLarge(mqtt.QuotaExceeded, name, p.Payload)
+	e := in.env.opts.Policy.payloadTooLarge(mqtt.QuotaExceeded, name, size)
 	in.report(msgPublishRefused, e)
 	if in.version != mqtt.V5 {
-		return in.answerPublish(p, mqtt.Success)
+		return mqtt.Success
 	}
-	return in.answerPublish(p, e.Code)
+	return e.Code
 }

@@ -133,13 +133,6 @@ func TestWillOfAConnectThatTimesOut(t *testing.T) {
 			withWill(0, func(w *mqtt.Will) { w.Payload = []byte("second") })(p)
 			s.during = func() { cl.c.ConnectExpired() }
 			cl.packet(p)
-			if delay == 0 {
-				ack := new(mqtt.Connack)
-				cl.next(mqtt.CONNACK, ack)
-				if ack.Code != mqtt.ServerUnavailable {
-					t.Fatalf("CONNACK has %v", ack.Code)
-				}
-			}
 			cl.nothing()
 			cl.wantClosed()
 			cl.gone()
@@ -192,9 +185,7 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 			old, _ := b.connect(mqtt.V5, "c")
 			cl := c.prepare(b)
 			cl.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), SessionExpiry: 60, ReceiveMaximum: 1})
-			var ack mqtt.Connack
-			cl.next(mqtt.CONNACK, &ack)
-			if ack.Code != mqtt.QuotaExceeded {
+			if ack := cl.connack(); ack.Code != mqtt.QuotaExceeded {
 				t.Fatalf("CONNACK has %v", ack.Code)
 			}
 			old.send("t", "still connected", 1)

@@ -45,8 +45,8 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 		return in.reject(p, err)
 	}
 	in.lastTopic = name
-	if in.env.opts.Policy.exceedsPayload(p.Payload) {
-		return in.dropLargePayload(p, name)
+	if in.env.opts.Policy.exceedsPayload(len(p.Payload)) {
+		return in.answerPublish(p, in.dropLargePayload(name, len(p.Payload)))
 	}
 	if p.Retain && !in.env.isDelayed(full) {
 		if err := in.paceRetained(name); err != nil {
@@ -155,11 +155,14 @@ func (in *receiver) ackDuplicateLocked(id uint16) bool {
 	return step != nil
 }
 
-// awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
-// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, a bridge that may be relaying
-// MQTT 3, or with Leniency.ThrottleBursts, the call blocks until there is room.
-func (in *receiver) awaitQuotaLocked() error {
-	if in.mustObeyQuota() && in.freeQuotaLocked() <= 0 {
+// maxPendingAcks limits the messages of one client that wait for the store.
+const maxPendingAcks = 1024
+
+// awaitQuotaLocked blocks until another message with this QoS may wait for the store. MQTT.js and
+// MQTTnet ignore the Receive Maximum, so exceeding it only slows a client down. That cannot work
+// for unreleased QoS 2 messages, because their PUBRELs may be behind this message in the socket.
+func (in *receiver) awaitQuotaLocked(qos byte) error {
+	if qos == 2 && !in.mayHoldMoreQoS2Locked() { // [MQTT-3.3.4-9]
 		return &mqtt.Error{
 			Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows",
 		}
@@ -170,18 +173,17 @@ func (in *receiver) awaitQuotaLocked() error {
 	return nil
 }
 
-func (in *receiver) mustObeyQuota() bool {
-	return in.version == mqtt.V5 && in.policy.announcesQuota && !in.policy.lenient.ThrottleBursts
+// mayHoldMoreQoS2Locked reports whether the unreleased QoS 2 messages of this connection are below
+// the Receive Maximum [MQTT-4.9.0-1]. Only its packet IDs limit a client that was not told of one.
+func (in *receiver) mayHoldMoreQoS2Locked() bool {
+	q := in.qos2.get()
+	isAnnounced := in.version == mqtt.V5 && in.policy.announcesQuota
+	return !isAnnounced || q.received.Len()-len(q.resumed)-q.releasing < in.env.opts.Limits.ReceiveMaximum
 }
 
-// freeQuotaLocked returns how many more QoS 1 and 2 messages the client may have in flight. If the
-// reader waits for room, only the messages that wait for the store count. A PUBREL that would free
-// room may be behind the waiting message in the socket.
+// freeQuotaLocked returns how many more QoS 1 and 2 messages may wait for the store.
 func (in *receiver) freeQuotaLocked() int {
-	if in.mustObeyQuota() {
-		return in.env.opts.Limits.ReceiveMaximum - in.quotaUsed()
-	}
-	return in.env.opts.Limits.ReceiveMaximum - in.countPendingAcks()
+	return min(in.env.opts.Limits.ReceiveMaximum, maxPendingAcks) - in.countPendingAcks()
 }
 
 // reject refuses a publish to an invalid topic. If the packet cannot be answered with a reason
@@ -207,7 +209,7 @@ func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	if p.QoS == 2 && in.ackDuplicateLocked(p.PacketID) {
 		return nil
 	}
-	if err := in.awaitQuotaLocked(); err != nil || in.ignoresPublishes {
+	if err := in.awaitQuotaLocked(p.QoS); err != nil || in.ignoresPublishes {
 		return err
 	}
 	if p.QoS == 1 {
@@ -320,7 +322,7 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 	}
 	if in.skipsUnstorable(err) {
 		e := storeFault(err)
-		e.Skipped = true
+		e.Skipped, e.LogFields = true, append(e.LogFields, "hint", "make the message smaller, or "+dropRemedy)
 		in.report(msgPublishRefused, e)
 		return noAnswer
 	}
@@ -360,7 +362,7 @@ func (in *receiver) acknowledge2Locked() {
 }
 
 // answerLocked sends an acknowledgment. MQTT 3 has no reason codes, so a failure closes the
-// connection instead, unless the message is skipped.
+// connection instead.
 func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 	if !in.mayAckLocked() {
 		return
@@ -370,7 +372,7 @@ func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 		return
 	}
 	if code == noAnswer {
-		in.extra.edit().refused.Add(id)
+		in.closeAfterSkipLocked()
 		return
 	}
 	if code >= mqtt.UnspecifiedError && in.version != mqtt.V5 {

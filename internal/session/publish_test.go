@@ -101,14 +101,11 @@ func TestPublishQoS2Once(t *testing.T) {
 	})
 }
 
-// In MQTT 5, PUBREL or PUBREC for an unknown packet ID is answered with 0x92. An unknown PUBACK is
-// ignored.
-func TestPubrelUnknown(t *testing.T) {
+// In MQTT 5, PUBREC for an unknown packet ID is answered with 0x92. An unknown PUBACK is ignored.
+func TestPubrecUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		cl, _ := b.connect(mqtt.V5, "a")
-		cl.ack(mqtt.PUBREL, 3)
-		cl.wantAck(mqtt.PUBCOMP, 3, mqtt.PacketIDNotFound)
 		cl.ack(mqtt.PUBREC, 3)
 		cl.wantAck(mqtt.PUBREL, 3, mqtt.PacketIDNotFound)
 		cl.ack(mqtt.PUBACK, 3)
@@ -321,8 +318,8 @@ func TestReasonStringIsDroppedToFit(t *testing.T) {
 		cl.wantAck(mqtt.PUBREC, 2, mqtt.TopicNameInvalid)
 		cl.ack(mqtt.PUBREC, 3)
 		cl.wantAck(mqtt.PUBREL, 3, mqtt.PacketIDNotFound)
-		cl.ack(mqtt.PUBREL, 4)
-		cl.wantAck(mqtt.PUBCOMP, 4, mqtt.PacketIDNotFound)
+		cl.ack(mqtt.PUBREL, 2)
+		cl.wantAck(mqtt.PUBCOMP, 2, mqtt.PacketIDNotFound)
 		cl.packet(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte("X")})
 		cl.wantDisconnect(mqtt.ProtocolError)
 	})

@@ -37,8 +37,11 @@ type receiver struct {
 type receiverExtra struct {
 	aliases    []string // aliases[i] is the topic of alias i+1
 	aliasBytes int      // their total length
-	// With lenientMqtt, the QoS 2 messages that were refused, and in MQTT 3 the skipped messages.
-	refused inflight.IDSet
+
+	refused inflight.IDSet // QoS 2 messages; see notePubrecLocked
+
+	isSkipping bool // the reader is inside a skipped PUBLISH
+	hasSkipped bool // closeAfterSkipLocked has been called
 
 	validation validation
 }
@@ -49,6 +52,8 @@ type incomingQoS2 struct {
 	received inflight.Incoming // messages that are not released yet
 	// the packet IDs in received that were carried over from an earlier connection
 	resumed map[uint16]bool
+	// the other packet IDs in received whose PUBREL has arrived
+	releasing int
 }
 
 // resumeLocked adds an incoming QoS 2 message that an earlier connection has stored.
@@ -74,21 +79,18 @@ func (in *receiver) beginReceivingLocked(id uint16) {
 // forget releases the packet ID of an incoming QoS 2 message.
 func (in *receiver) forget(id uint16) {
 	q := in.qos2.edit()
+	if step := q.received.Get(id); step != nil && *step == inflight.Releasing && !q.resumed[id] {
+		q.releasing--
+	}
 	q.received.Remove(id)
 	delete(q.resumed, id)
 }
 
-// quotaUsed returns how much of the Receive Maximum the client is using on this connection
-// [MQTT-4.9.0-1].
-func (in *receiver) quotaUsed() int {
-	if q := in.qos2.p; q != nil {
-		return in.qos1.Len() + q.received.Len() - len(q.resumed)
-	}
-	return in.qos1.Len()
-}
-
 // countReceiving returns the number of messages from the client that are not fully acknowledged.
-func (in *receiver) countReceiving() int { return in.quotaUsed() + len(in.qos2.get().resumed) }
+func (in *receiver) countReceiving() int {
+	qos2 := in.qos2.get()
+	return in.qos1.Len() + qos2.received.Len()
+}
 
 // countPendingAcks returns the number of entries in both rings.
 func (in *receiver) countPendingAcks() int {
@@ -139,6 +141,9 @@ func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err er
 		in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
 	default:
 		*step = inflight.Releasing
+		if q := in.qos2.edit(); !q.resumed[id] {
+			q.releasing++
+		}
 		in.otherAcks++
 		return true, nil
 	}
@@ -147,19 +152,18 @@ func (in *receiver) release(id uint16, hasOpenIntent bool) (durably bool, err er
 
 // unknownReleaseCodeLocked returns the answer to a PUBREL whose packet ID is not in flight. A
 // message is published when it is stored, which is before its PUBREC, so a client that repeats its
-// PUBREL can truthfully be told of success.
+// PUBREL can truthfully be told of success. MQTT.js would otherwise report the message as failed.
 func (in *receiver) unknownReleaseCodeLocked(id uint16) mqtt.ReasonCode {
-	if in.policy.lenient.CompleteUnknownReleases && !in.extra.get().refused.Has(id) {
-		return mqtt.Success
+	if in.extra.get().refused.Has(id) {
+		return mqtt.PacketIDNotFound
 	}
-	return mqtt.PacketIDNotFound
+	return mqtt.Success
 }
 
 // notePubrecLocked remembers whether the last QoS 2 message with a packet ID was refused. Paho for
 // Python sends PUBREL even then, and reports only the reason code of the PUBCOMP to its program.
 func (in *receiver) notePubrecLocked(id uint16, code mqtt.ReasonCode) {
 	switch {
-	case !in.policy.lenient.CompleteUnknownReleases:
 	case code >= mqtt.UnspecifiedError:
 		in.extra.edit().refused.Add(id)
 	case in.extra.p != nil:

@@ -1,21 +1,26 @@
 package session
 
 import (
-	"encoding/binary"
 	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Many libraries resend an unacknowledged message after every reconnect, so a client that is
-// disconnected for a message's size never gets past it. With lenientMqtt, the message is skipped
-// instead. MQTT 5 gets a reason code. MQTT 3 gets no answer at all, because any acknowledgment
-// would say that the message is stored.
+// disconnected at once for a message's size never gets past it. The message is skipped instead.
+// MQTT 5 gets a reason code. MQTT 3 gets no answer, because any acknowledgment would say that the
+// message is stored. The client may wait for one forever, so its connection is closed after the
+// messages that follow have had their turn.
+
+// skipGrace is how long an MQTT 3 connection is served after a message was left unanswered.
+const skipGrace = 5 * time.Second
+
+// dropRemedy ends the loop of an MQTT 3 client that resends a skipped message.
+const dropRemedy = "set a lower maxPayloadSize, so that such messages are acknowledged and dropped"
 
 // noAnswer completes an entry of an acknowledgment ring without sending anything. No PUBACK or
 // PUBREC can have this code.
@@ -31,18 +36,16 @@ type skippedPublish struct {
 	skimmer   *mqtt.Skimmer // nil once packetID is known
 	qos       byte
 	packetID  uint16
+	answer    mqtt.ReasonCode
 	throttled bool
 }
 
 // Skip implements server.Skipper.
 func (c *Client) Skip(h mqtt.Header, size, limit int) (consume func(piece []byte) bool) {
-	allowed := c.policy.lenient.SkipUnstorablePublishes
-	if size > c.m.opts.Limits.MaxPacket {
-		allowed = c.policy.lenient.SkipLargePublishes
-	}
-	if !allowed || !c.isLive() {
+	if !c.isLive() {
 		return nil
 	}
+	c.in.setSkipping(true)
 	s := &skippedPublish{c: c, header: h, size: size, limit: limit, left: h.Length, skimmer: mqtt.NewSkimmer(c.version, h)}
 	return s.consume
 }
@@ -72,11 +75,14 @@ func (s *skippedPublish) handle(piece []byte) error {
 		return err
 	}
 
-	code := noAnswer
-	if s.c.version == mqtt.V5 {
-		code = mqtt.QuotaExceeded // PUBACK has no code for the size
-	}
-	return s.c.in.answerPublish(&mqtt.Publish{QoS: s.qos, PacketID: s.packetID}, code)
+	s.c.in.setSkipping(false)
+	return s.c.in.answerPublish(&mqtt.Publish{QoS: s.qos, PacketID: s.packetID}, s.answer)
+}
+
+func (in *receiver) setSkipping(isSkipping bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.extra.edit().isSkipping = isSkipping
 }
 
 // refuse registers the topic alias of p, and reports the message. That does not wait for the end
@@ -94,11 +100,25 @@ func (s *skippedPublish) refuse(p *mqtt.Publish) error {
 		return err
 	}
 
-	in.env.stats.In.publish(p.QoS, 1, s.skimmer.PayloadSize())
-	in.env.stats.Rejected[RejectedLarge].Add(1)
+	payload, limits := s.skimmer.PayloadSize(), &in.env.opts.Limits
+	in.env.stats.In.publish(p.QoS, 1, payload)
 	in.count.Add(1)
-	in.report(msgPublishRefused, s.fault(name))
 	s.skimmer, s.qos, s.packetID = nil, p.QoS, p.PacketID
+	switch {
+	case in.env.opts.Policy.exceedsPayload(payload):
+		s.answer = in.dropLargePayload(name, payload)
+		return nil
+	case limits.ClosesAboveMaxPacket && s.size > limits.MaxPacket:
+		e := s.fault(name)
+		e.Code, e.Reason, e.Skipped = mqtt.PacketTooLarge, "the packet is too large", false
+		return e
+	case in.version == mqtt.V5:
+		s.answer = mqtt.QuotaExceeded // PUBACK has no code for the size
+	default:
+		s.answer = noAnswer
+	}
+	in.env.stats.Rejected[RejectedLarge].Add(1)
+	in.report(msgPublishRefused, s.fault(name))
 	return nil
 }
 
@@ -109,9 +129,11 @@ func (s *skippedPublish) fault(name string) *mqtt.Error {
 		e = &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "the message is too large for memoryLimit, and was skipped", Skipped: true}
 		key, maxSize = "memoryLimit", s.limit
 	}
-	e.LogFields = []any{
-		"topic", name, "size", s.size, "limit", maxSize, "key", key, "hint", "make the message smaller, or raise " + key,
+	hint := "make the message smaller, or raise " + key
+	if s.c.version != mqtt.V5 && s.qos > 0 {
+		hint = "the client may resend it forever; raise " + key + ", or " + dropRemedy
 	}
+	e.LogFields = []any{"topic", name, "size", s.size, "limit", maxSize, "key", key, "hint", hint}
 	return e
 }
 
@@ -132,27 +154,25 @@ func (s *skippedPublish) throttle(n int) error {
 
 // skipsUnstorable reports whether a message that the store has refused with err gets no answer.
 func (in *receiver) skipsUnstorable(err error) bool {
-	return in.version != mqtt.V5 && in.policy.lenient.SkipUnstorablePublishes &&
-		(errors.Is(err, store.ErrTooLarge) || errors.Is(err, delayed.ErrTooLarge))
+	return in.version != mqtt.V5 && (errors.Is(err, store.ErrTooLarge) || errors.Is(err, delayed.ErrTooLarge))
 }
 
-// listSkipped answers an UNSUBSCRIBE from topic.Skipped, if there is anything to list.
-func (in *receiver) listSkipped(h mqtt.Header, body []byte) {
+// closeAfterSkipLocked is called for each message that gets no answer.
+func (in *receiver) closeAfterSkipLocked() {
+	if extra := in.extra.edit(); !extra.hasSkipped {
+		extra.hasSkipped = true
+		time.AfterFunc(skipGrace, in.skipGraceExpired)
+	}
+}
+
+func (in *receiver) skipGraceExpired() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	skipped := in.extra.get().refused
-	if in.version == mqtt.V5 || len(skipped) == 0 {
-		return
+	switch {
+	case !in.isLive():
+	case in.extra.get().isSkipping: // on a slow link, nothing would ever get past a second one
+		time.AfterFunc(skipGrace, in.skipGraceExpired)
+	default:
+		in.endLocked(mqtt.PacketTooLarge, "a message was too large, and MQTT 3 cannot refuse it")
 	}
-	var p mqtt.Unsubscribe
-	if p.Decode(in.version, h.Flags, body) != nil || string(p.Filters[0]) != topic.Skipped {
-		return
-	}
-
-	list := &mqtt.Publish{Topic: []byte(topic.Skipped)}
-	for id := range skipped.All() {
-		list.Payload = binary.BigEndian.AppendUint16(list.Payload, id)
-	}
-	in.extra.edit().refused = nil
-	in.sendPacketLocked(list)
 }

@@ -24,33 +24,30 @@ func TestPubrelEndsOpenIntent(t *testing.T) {
 		b := newBroker(t, func(b *broker) { b.wrap = func(s store.Store) store.Store { return intentStore{s} } })
 		pub, _ := b.connect(mqtt.V5, "pub", keep)
 		testutil.Must(t, b.m.changeAll([]store.Change{{Kind: store.Receive, Client: "pub", Intent: store.Intent{PacketID: 7, Key: "k"}}}))
-		for _, want := range []mqtt.ReasonCode{mqtt.Success, mqtt.PacketIDNotFound} {
-			pub.ack(mqtt.PUBREL, 7)
-			pub.wantAck(mqtt.PUBCOMP, 7, want)
+		pub.ack(mqtt.PUBREL, 7)
+		pub.wantAck(mqtt.PUBCOMP, 7, mqtt.Success)
+		if s, err := b.store.Load("pub"); err != nil || len(s.Pending) > 0 {
+			t.Errorf("stored %+v, %v; want no open intent", s, err)
 		}
 	})
 }
 
 func TestUnknownRelease(t *testing.T) {
-	withAndWithoutLeniency(t, "repeated", func(t *testing.T, lenient bool, configure func(*broker)) {
-		b := newBroker(t, configure)
+	testutil.Simulate(t, "repeated", func(t *testing.T) {
+		b := newBroker(t)
 		pub, _ := b.connect(mqtt.V5, "pub", keep)
 		pub.publish("t", "x", 2, 7)
 		pub.wantAck(mqtt.PUBREC, 7, mqtt.Success)
 		pub.ack(mqtt.PUBREL, 7)
 		pub.gone()
 
-		want := mqtt.PacketIDNotFound
-		if lenient {
-			want = mqtt.Success
-		}
 		pub, _ = b.connect(mqtt.V5, "pub", keep)
 		pub.ack(mqtt.PUBREL, 7)
-		pub.wantAck(mqtt.PUBCOMP, 7, want)
+		pub.wantAck(mqtt.PUBCOMP, 7, mqtt.Success)
 	})
 
 	testutil.Simulate(t, "after a refusal", func(t *testing.T) {
-		b := newBroker(t, func(b *broker) { b.leniency = Lenient() })
+		b := newBroker(t)
 		pub, _ := b.connect(mqtt.V5, "pub")
 		const id = 65535
 		pub.publish("$SYS/x", "x", 2, id)

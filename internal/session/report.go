@@ -65,7 +65,7 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	if e.Unanswered || (msg == msgRefused && l.withholdsConnack(e)) {
+	if msg == msgRefused && l.withholdsConnack(e) {
 		args = append(args, "connack", "none")
 	}
 	args = append(args, e.LogFields...)

@@ -113,10 +113,10 @@ func TestGroupContinuesAfterResends(t *testing.T) {
 func TestResendAfterEarlyPubackIsNotSplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
-		sub, pub := b.overlapping(1, keep)
+		_, pub := b.overlapping(1, keep)
+		sub := b.resumeWithoutCopies()
 		pub.send("a/b", "x", 1)
-		sent := sub.wantCopy("x", 1, 1, 2, 3)
-		withCopies(b)
+		sent := sub.wantCopy("x", 1)
 		b.restart()
 
 		sub = b.resumeFull("sub")

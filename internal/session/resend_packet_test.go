@@ -58,7 +58,7 @@ func TestResendRepeatsThePacket(t *testing.T) {
 		},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
-			b := newBroker(t, meta, withCopies)
+			b := newBroker(t, meta)
 			sub, _ := b.connect(mqtt.V5, "sub", keep)
 			deliver(b, sub)
 			if name == "imported" {
@@ -86,10 +86,11 @@ func TestRetainedResendIsNotSplit(t *testing.T) {
 		b := newBroker(t, meta)
 		sub, pub := b.overlapping(1, keep)
 		pub.send("a/b", "x", 1, retain)
-		sub.accept(sub.wantCopy("x", 1, 1, 2, 3))
+		for id := range uint32(3) {
+			sub.accept(sub.wantCopy("x", 1, id+1))
+		}
 		sub.subscribeAs(4, "+/b", 1)
 		sub.wantRetained("a/b", "x", 1)
-		withCopies(b)
 		b.restart()
 
 		sub, _ = b.connect(mqtt.V5, "sub", keep)

@@ -68,7 +68,7 @@ func TestConsumerIgnoresPayloadBudget(t *testing.T) {
 // A payload counts for as long as a copy of its message waits in memory.
 func TestWaitingCopiesKeepTheirPayloadCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, withCopies)
+		b := newBroker(t)
 		sub, pub := b.overlapping(1, oneAtATime)
 		image := strings.Repeat("x", minBudgetedPayload)
 		sub.full.Store(true)

@@ -53,8 +53,8 @@ func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
 			sub.subscribeAs(1, "fair/#", 2)
 			sub.subscribeAs(2, "fair/+", 2)
 			sub.subscribeAs(3, unavailable, 2)
+			b.resumeWithoutCopies()
 			b.appendToLog(&store.Message{Topic: unavailable, QoS: 1})
-			withCopies(b)
 			b.restart()
 
 			// The window is full after the first copy of "newer".
@@ -90,7 +90,7 @@ func TestRevokedCopiesDoNotBlock(t *testing.T) {
 	for limit := uint16(2); limit <= 3; limit++ {
 		testutil.Simulate(t, fmt.Sprint("Receive Maximum ", limit), func(t *testing.T) {
 			s, stalling := withStalls(t)
-			b := newBroker(t, withCopies, stalling, ruled(rulesOf(t, "topic #")))
+			b := newBroker(t, stalling, ruled(rulesOf(t, "topic #")))
 			sub, pub := b.overlapping(2, keep, receiveMaximum(limit))
 			finish := s.keepSend2(1)
 			pub.send("a/b", "older", 2)

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"time"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -16,12 +14,9 @@ import (
 type connackState uint8
 
 const (
-	connackNotDue  connackState = iota // the client has not authenticated
-	connackPending                     // only the store delays the CONNACK
-	// connackCommitted is connackPending for a CONNECT that may have canceled the previous
-	// connection's will. Its own will must then stay in effect, which a refusal would deny.
-	connackCommitted
-	connackTimedOut // ConnectExpired has refused the client
+	connackNotDue   connackState = iota // the client has not authenticated
+	connackPending                      // only the store delays the CONNACK
+	connackTimedOut                     // ConnectExpired has refused the client
 )
 
 func (e *env) diskSpeed() store.DiskSpeed {
@@ -38,33 +33,17 @@ func (e *env) IsDiskSlow() bool { return e.diskSpeed() != store.DiskNormal }
 func (e *env) extendsTimeouts() bool { return e.diskSpeed() == store.DiskSlow }
 
 // ExplainWait returns the fault of a CONNECT that has waited too long. If the disk is slow, that
-// replaces the given reason, which is only a symptom. A stalled disk is an outage, and the
-// client is told of that.
+// replaces the given reason, which is only a symptom.
 func (e *env) ExplainWait(fault *mqtt.Error) *mqtt.Error {
-	speed := e.diskSpeed()
-	if speed == store.DiskNormal {
+	if !e.IsDiskSlow() {
 		return fault
 	}
-	return &mqtt.Error{
-		Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", health.SlowDisk.Hint},
-		Unanswered: fault.Unanswered && speed != store.DiskStalled,
-	}
+	return &mqtt.Error{Code: fault.Code, Reason: "the broker's disk is too slow", LogFields: []any{"hint", health.SlowDisk.Hint}}
 }
 
-const storeTimedOut = "timed out waiting for the store"
-
-// storeTimedOutLocked returns the fault of a CONNECT whose time is up. That is only a refusal if
-// the store has had most of the time. Otherwise, the CONNECT has spent it waiting for its turn.
-func (c *Client) storeTimedOutLocked() *mqtt.Error {
-	return c.m.ExplainWait(&mqtt.Error{Code: mqtt.ServerUnavailable, Reason: storeTimedOut, Unanswered: !c.storeHadTime})
-}
-
-// waitInStoreUntil implements store.Change.WaitUntil.
-func (c *Client) waitInStoreUntil() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.storeHadTime = false
-	return c.waitUntil()
+// storeTimedOut returns the fault of a CONNECT whose time is up.
+func (e *env) storeTimedOut() *mqtt.Error {
+	return e.ExplainWait(&mqtt.Error{Code: mqtt.ServerUnavailable, Reason: "timed out waiting for the store"})
 }
 
 // ConnectExpired handles the connect timeout of a client that has done its part, and reports
@@ -79,23 +58,18 @@ func (c *Client) ConnectExpired() (handled bool) {
 	// The phase stays as it is, because the reader must finish the CONNECT as if the network had
 	// failed. See the end of prepareSession.
 	c.connackState = connackTimedOut
-	fault := c.storeTimedOutLocked()
-	fault.Unanswered = fault.Unanswered || was == connackCommitted
+	fault := c.m.storeTimedOut()
 	c.report(msgRefused, fault)
 	c.sendRefusalLocked(fault)
 	return true
 }
 
-// checkTimeout returns an error if ConnectExpired has refused the client. Otherwise, commits says
-// whether it may no longer do so.
-func (c *Client) checkTimeout(commits bool) *mqtt.Error {
+// checkTimeout returns an error if ConnectExpired has refused the client.
+func (c *Client) checkTimeout() *mqtt.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.connackState == connackTimedOut {
-		return c.storeTimedOutLocked()
-	}
-	if commits {
-		c.connackState = connackCommitted
+		return c.m.storeTimedOut()
 	}
 	return nil
 }

@@ -55,12 +55,10 @@ func New(opts Options) (*Manager, error) {
 	m.stopped.Go(m.tick)
 	m.stopped.Go(m.publishDelayed)
 	m.stopped.Go(m.searchSuspensions)
+	m.stopped.Go(func() { m.everyInterval(m.retryHeldSubscriptions) })
 	m.wakeSuspensionSearch()
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
-	}
-	if opts.Leniency.HoldSubscriptions {
-		m.stopped.Go(func() { m.everyInterval(m.retryHeldSubscriptions) })
 	}
 	if opts.RecheckTick > 0 {
 		m.stopped.Go(m.recheckLoop)

@@ -361,7 +361,7 @@ func (w *suback) failed(i int, err error) {
 		return
 	}
 	if w.Type == mqtt.UNSUBACK || w.subs[i].replaces || errors.Is(err, store.ErrFailed) {
-		w.c.end(code, storeFailed)
+		w.c.end(disconnectCode(code, err), storeFailed)
 		return
 	}
 	w.c.mu.Lock()

@@ -9,10 +9,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// This file implements Leniency.HoldSubscriptions. A subscription that a full disk refuses is
+// No library repeats a subscription that was refused. One that a full disk refuses is therefore
 // rolled back, and the node repeats the request on the client's behalf once there is room. A held
-// subscription is therefore neither routed nor stored, and nothing else in the session depends on
-// it. Only its SUBACK and the caught-up marker wait.
+// subscription is neither routed nor stored, and nothing else in the session depends on it. Only
+// its SUBACK and the caught-up marker wait.
 
 // maxHeldFilters applies if Limits.Subscriptions is higher. It keeps link.otherAcks in range.
 const maxHeldFilters = 10_000
@@ -42,7 +42,7 @@ type heldSubscription struct {
 func (e heldSubscription) request() *subscription { return e.w.subs[e.i] }
 
 func (c *Client) mayHoldSubscriptions() bool {
-	return c.policy.lenient.HoldSubscriptions && c.expiry != 0
+	return c.policy.holdsSubscriptions && c.expiry != 0
 }
 
 // takeTurn waits for a running retry. It returns nil if the client has never had to wait.
@@ -61,9 +61,6 @@ func (c *Client) endTurn() {
 }
 
 func (c *Client) findHeld() *heldSubscriptions {
-	if !c.policy.lenient.HoldSubscriptions {
-		return nil
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.subs.held()

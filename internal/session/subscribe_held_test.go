@@ -57,7 +57,6 @@ func withHeldSubscriptions(t *testing.T, test func(*testing.T, *heldScene), chan
 		testutil.Simulate(t, fmt.Sprint("hides=", hides), func(t *testing.T) {
 			s := &heldScene{disk: &crampedStore{hides: hides}}
 			s.broker = newBroker(t, append([]func(*broker){meta, logTo(&s.output), func(b *broker) {
-				b.leniency = Lenient()
 				b.wrap = func(real store.Store) store.Store { s.disk.Store = real; return s.disk }
 			}}, change...)...)
 			s.sub, _ = s.connect(mqtt.V5, "sub", keep)
@@ -116,17 +115,6 @@ func (s *heldScene) wantStored(want ...string) {
 	if !slices.Equal(got, want) {
 		s.t.Errorf("the stored subscriptions are %q, want %q", got, want)
 	}
-}
-
-func TestFullDiskRefusesSubscriptionWithoutLeniency(t *testing.T) {
-	withHeldSubscriptions(t, func(_ *testing.T, s *heldScene) {
-		s.disk.full.Store(true)
-		s.sub.requestFilters(1, 1, "a")
-		s.sub.wantCodes(mqtt.SUBACK, 1, mqtt.QuotaExceeded)
-		s.disk.full.Store(false)
-		s.sub.nothing()
-		s.wantStored()
-	}, func(b *broker) { b.leniency = Leniency{} })
 }
 
 func TestSubscriptionWaitsForRoom(t *testing.T) {

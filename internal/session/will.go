@@ -125,12 +125,9 @@ func (c *Client) publishEarlierWills() *mqtt.Error {
 	if err := c.m.wills.Await(c.id, c.connectTime().Left, c.hasEnded); err != nil {
 		fault := &mqtt.Error{
 			Code: mqtt.ServerUnavailable, Reason: "the will of the client's previous connection could not be stored",
-			LogFields: []any{"err", err}, Unanswered: errors.Is(err, store.ErrNoTurn),
+			LogFields: []any{"err", err},
 		}
 		if errors.Is(err, will.ErrTimeout) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			fault.Unanswered = fault.Unanswered || !c.storeHadTime
 			return c.m.ExplainWait(fault)
 		}
 		return fault

@@ -221,9 +221,6 @@ aclFile=acl
 # limit, so give every device its own user.
 isolateUsers=true
 
-# Avoids the answers that common client libraries do not survive (docs/reference/libraries.md).
-lenientMqtt=true
-
 # The console and the HTTP API. Add users with "rocketmqtt passwd --role viewer FILE NAME".
 consolePort=9091
 consoleUsers=console-users

@@ -78,8 +78,8 @@ func TestGenerateAndRenew(t *testing.T) {
 	if len(report.Warnings) > 0 || cfg.Store.DataDir != dataDir {
 		t.Errorf("warnings %q, dataDir %q", report.Warnings, cfg.Store.DataDir)
 	}
-	if !cfg.Quotas.IsolateUsers || !cfg.Sessions.Lenient {
-		t.Error("isolateUsers or lenientMqtt is off")
+	if !cfg.Quotas.IsolateUsers {
+		t.Error("isolateUsers is off")
 	}
 	for _, l := range cfg.AllListeners() {
 		if !l.TLS.Enabled || l.AllowAnonymous || l.ACLFile == "" {

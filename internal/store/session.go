@@ -369,6 +369,6 @@ type Change struct {
 	// may be newer, so that the caller can check whether its client still waits. It is not stored.
 	Yields bool
 	// WaitUntil, if not nil, is called by Sessions.Connect if it has to wait for other CONNECTs,
-	// and returns when to give up with ErrNoTurn. It is not stored.
+	// and returns when to give up. It is not stored.
 	WaitUntil func() time.Time
 }

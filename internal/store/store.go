@@ -41,8 +41,6 @@ var (
 	ErrUnavailable = errors.New("store: unavailable")
 	// ErrBehind accompanies ErrUnavailable if the cause is this node's own lag, and not a server.
 	ErrBehind = errors.New("this node has not caught up")
-	// ErrNoTurn accompanies the error of a CONNECT that has run out of time behind other work.
-	ErrNoTurn = errors.New("other work came first")
 	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
 	// create one, or may not use the one that exists.
 	ErrTopic = errors.New("store: topic refused")

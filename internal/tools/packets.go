@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
@@ -41,25 +40,17 @@ func (s *session) handle(in incoming) error {
 	}
 	switch p := in.packet.(type) {
 	case *mqtt.Publish:
-		if s.check.queryID != 0 && string(p.Topic) == topic.Skipped {
-			return s.handleSkipped(p.Payload)
-		}
 		return s.handlePublish(p, in.body)
 	case *mqtt.Ack:
 		return s.handleAck(p)
 	case *mqtt.Suback:
 		s.trace("received %s", p.Type)
-		if p.Type == mqtt.UNSUBACK && p.PacketID == s.check.queryID {
-			s.restartCheck()
-			return nil
-		}
 		return s.handler.subscribed(p)
 	case *mqtt.Disconnect:
 		s.debugf("Received DISCONNECT (%d)", byte(p.Code))
 		return s.disconnected(p)
 	case wire.Ping:
 		s.trace("received PINGRESP")
-		s.check.notePong()
 	case *mqtt.Auth:
 		return errors.New("the broker requires enhanced authentication, which is not supported: use -u and -P")
 	}
@@ -88,7 +79,6 @@ func (s *session) handleConnack(ack *mqtt.Connack, code byte) error {
 			s.sendPublish(e.Publish)
 		}
 	}
-	s.restartCheck()
 	s.handler.connected()
 	return nil
 }
@@ -203,7 +193,7 @@ func (s *session) sendRelease(e *exchange) {
 
 // nextID returns an unused packet ID [MQTT-2.2.1-3].
 func (s *session) nextID() uint16 {
-	for s.lastID++; s.lastID == 0 || s.inFlight[s.lastID] != nil || s.lastID == s.check.queryID; s.lastID++ {
+	for s.lastID++; s.lastID == 0 || s.inFlight[s.lastID] != nil; s.lastID++ {
 	}
 	return s.lastID
 }
@@ -237,9 +227,7 @@ func (s *session) start(p *mqtt.Publish) {
 	p.PacketID = s.nextID() // -d shows an ID for QoS 0 too
 	s.sent++
 	if p.QoS > 0 {
-		e := &exchange{Publish: p, order: s.sent}
-		s.inFlight[p.PacketID] = e
-		s.watch(e)
+		s.inFlight[p.PacketID] = &exchange{Publish: p, order: s.sent}
 	}
 	s.sendPublish(p)
 }

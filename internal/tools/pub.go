@@ -147,7 +147,7 @@ func (p *publisher) add(payload []byte, err error) {
 	// mosquitto_pub expect no error for a QoS 0 message unless the broker disconnects.
 	mayFail := m.QoS > 0 || !p.Mosquitto
 	if limit := p.connack.MaximumPacketSize; mayFail && limit != nil && p.exceeds(&m, int(*limit)) {
-		p.failOversized(&m, fmt.Sprintf("its packets may have at most %d bytes", *limit))
+		p.failOversized(&m, *limit)
 	}
 }
 
@@ -165,13 +165,9 @@ func (p *publisher) exceeds(m *mqtt.Publish, limit int) bool {
 }
 
 // failOversized stops publishing, also in mosquitto's dialect, which ignores other refusals.
-func (p *publisher) failOversized(m *mqtt.Publish, detail string) {
-	cause := fmt.Errorf("the message of %d bytes is too large for the broker: %s", len(m.Payload), detail)
-	status := exitLost // the same status as with a broker that disconnects
-	if p.version == mqtt.V5 {
-		status = exitNotConnected
-	}
-	p.oversized = cmp.Or[error](p.oversized, &failure{status: status, cause: cause, explain: true})
+func (p *publisher) failOversized(m *mqtt.Publish, limit uint32) {
+	cause := fmt.Errorf("the message of %d bytes is too large for the broker: its packets may have at most %d bytes", len(m.Payload), limit)
+	p.oversized = cmp.Or[error](p.oversized, &failure{status: exitNotConnected, cause: cause, explain: true})
 	p.finishing = true
 }
 
@@ -203,8 +199,6 @@ func (*publisher) received(*message) error       { return nil }
 
 func (p *publisher) published(m *mqtt.Publish, ack *mqtt.Ack) error {
 	switch {
-	case ack.Code == mqtt.PacketTooLarge: // from handleSkipped
-		p.failOversized(m, "it was skipped, and the broker's log names the limit")
 	case ack.Code >= mqtt.UnspecifiedError:
 		p.warn("Warning: Publish %d failed: %s.\n", ack.PacketID, reasonText(ack.Code))
 		if !p.Mosquitto {

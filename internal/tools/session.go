@@ -72,8 +72,7 @@ type connection struct {
 	out       []wire.Packet     // packets for the next write
 	connack   *mqtt.Connack     // nil until the broker has accepted the connection
 	aliases   map[uint16][]byte // topic aliases of the broker
-	check     skipCheck
-	aliasSent bool // the broker knows the topic alias of -D
+	aliasSent bool              // the broker knows the topic alias of -D
 	// fires if the broker does not answer CONNECT, or does not close after DISCONNECT
 	deadline  <-chan time.Time
 	closing   bool  // DISCONNECT has been sent
@@ -191,8 +190,6 @@ func (s *session) serve(ctx context.Context, packets <-chan incoming) (err error
 			case p = <-packets:
 			case next := <-input:
 				next()
-			case <-s.check.due:
-				s.continueCheck()
 			case <-s.idle:
 				s.finishing = true
 			case <-s.deadline:
@@ -243,6 +240,9 @@ func (s *session) lost(p incoming) error {
 	case isTLSAlert(cause): // in TLS 1.3, a rejected client certificate shows only now
 	case isClosedByPeer(cause) && s.connack == nil:
 		cause = s.broker.node.explainEarlyClose()
+	case errors.Is(cause, io.EOF) && s.version != mqtt.V5 && len(s.inFlight) > 0:
+		cause = errors.New("the broker closed the connection without acknowledging a message, " +
+			"which is how MQTT 3 refuses one that is too large or cannot be stored; the broker's log has the reason")
 	case errors.Is(cause, io.EOF):
 		cause = errors.New("the broker closed the connection")
 	case s.connack == nil:

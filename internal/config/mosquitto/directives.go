@@ -153,7 +153,7 @@ func limitDirectives() []directive {
 	const maxPacket = 1<<28 - 1
 	return []directive{
 		direct("max_packet_size", number, "maxPacketSizeInByte", limit(minPacketLimit, maxPacket, maxPacket),
-			"At least 1024. A larger packet disconnects its client even with `lenientMqtt`.").withDefault("0"),
+			"At least 1024. A larger packet disconnects its client, instead of being skipped.").withDefault("0"),
 		direct("message_size_limit", number, "maxPayloadSize", limit(1, maxPacket, 0), ""),
 		direct("max_inflight_messages", number, "maxInflight", limit(1, math.MaxUint16, math.MaxUint16),
 			"Also sets `maxInflightQoS2`.").withDefault("20"),

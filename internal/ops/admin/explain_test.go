@@ -240,7 +240,7 @@ func (fullStore) Accepting() error { return store.ErrFull }
 func TestExplainHeldSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
-			o.Store, o.Leniency = fullStore{o.Store}, session.Lenient()
+			o.Store = fullStore{o.Store}
 		}})
 		n.Connect("7", mqtttest.Persistent).MustSend(mqtttest.Subscription(1, 1, "fleet/7/+"))
 		n.Connect("back end").Publish("fleet/7/set", "on", 1)

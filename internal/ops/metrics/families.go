@@ -253,7 +253,7 @@ func messages() []family {
 			"topic: no client may publish to the topic. denied: this client lacks permission (see docs/guides/permissions.md); MQTT 3 "+
 			"clients are not notified. retain: retained messages are disabled (enableMetaModule=false). "+
 			"full: the store is full; free up disk space or lower the retention. "+
-			"too_large: above maxPayloadSize or the store's size limit, or skipped because of lenientMqtt; "+
+			"too_large: above maxPayloadSize, the packet limit or the store's size limit; "+
 			"MQTT 3 clients may not be notified. "+
 			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
 			"delayed_limit: maxDelayedMessages or maxDelayedBytes was reached. "+

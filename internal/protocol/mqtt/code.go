@@ -64,8 +64,6 @@ type Error struct {
 	// Intended marks a refusal that an operator has asked for, by banning the client or by revoking
 	// its credentials. It is recorded like any other, but is not a problem of the broker.
 	Intended bool
-	// Unanswered marks a CONNECT that is closed without a CONNACK. Code then only classifies it.
-	Unanswered bool
 	// Skipped marks a PUBLISH that is discarded for its size. The client may never learn of that,
 	// so a single one is a problem.
 	Skipped bool

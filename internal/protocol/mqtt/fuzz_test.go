@@ -72,7 +72,7 @@ func checkDecode(t *testing.T, typ Type, v Version, flags byte, body []byte) {
 		t.Fatalf("Decode changed the body from %x to %x", before, body)
 	}
 	if len(body) > 1<<10 { // A smaller packet cannot allocate 64 KiB.
-		if cost, _ := decodeCost(typ, v, flags, body); cost > allocLimit(body) {
+		if cost, _ := decodeCost(typ, v, flags, body); cost > allocLimit(typ, body) {
 			t.Fatalf("decoding %d bytes allocated %d", len(body), cost)
 		}
 	}

@@ -20,7 +20,7 @@ func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err er
 		err = p.Decode(v, flags, body)
 		runtime.ReadMemStats(&after)
 		cost = min(cost, after.TotalAlloc-before.TotalAlloc)
-		if cost <= allocLimit(body) {
+		if cost <= allocLimit(t, body) {
 			break
 		}
 	}
@@ -28,7 +28,13 @@ func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err er
 }
 
 // allocLimit returns the number of bytes that decoding body may allocate.
-func allocLimit(body []byte) uint64 { return uint64(2*len(body) + 64<<10) }
+func allocLimit(t Type, body []byte) uint64 {
+	limit := 2*len(body) + 64<<10
+	if t == SUBSCRIBE || t == UNSUBSCRIBE {
+		limit += filterAllowance
+	}
+	return uint64(limit)
+}
 
 // withProperties returns a body that consists of a prefix (before), a property block with n copies
 // of prop, and a suffix (after).
@@ -88,11 +94,11 @@ func TestDecodeAllocatesInProportion(t *testing.T) {
 			for _, n := range []int{1, 100, 1000, 2000, 5000, 40000} {
 				body := row.body(n)
 				cost, err := decodeCost(row.t, row.v, wantFlags(row.t), body)
-				if cost > allocLimit(body) {
-					t.Errorf("%d entries in %d bytes allocated %d bytes, want at most %d", n, len(body), cost, allocLimit(body))
+				if cost > allocLimit(row.t, body) {
+					t.Errorf("%d entries in %d bytes allocated %d bytes, want at most %d", n, len(body), cost, allocLimit(row.t, body))
 				}
 				var e *Error
-				if err != nil && (!errors.As(err, &e) || e.Code != QuotaExceeded) {
+				if err != nil && (!errors.As(err, &e) || e.Code != PacketTooLarge) {
 					t.Errorf("%d entries: %v", n, err)
 				}
 				if err != nil && (n <= 1000 || row.size >= 16) {

@@ -11,6 +11,7 @@ func (s *Subscribe) Decode(v Version, flags byte, body []byte) error {
 		return err
 	}
 	r := newReader(body)
+	r.budget += filterAllowance
 	s.PacketID = r.packetID()
 	if v >= V5 {
 		s.properties(&r)

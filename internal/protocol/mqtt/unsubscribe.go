@@ -8,6 +8,7 @@ func (u *Unsubscribe) Decode(v Version, flags byte, body []byte) error {
 		return err
 	}
 	r := newReader(body)
+	r.budget += filterAllowance
 	u.PacketID = r.packetID()
 	if v >= V5 {
 		r.properties(inUnsubscribe)

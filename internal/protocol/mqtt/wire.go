@@ -21,6 +21,10 @@ func protocolError(reason string) *Error { return &Error{Code: ProtocolError, Re
 // before it is made.
 const allowance = 48 << 10
 
+// filterAllowance is added for a SUBSCRIBE or an UNSUBSCRIBE, so that a client can send all of its
+// filters in one packet, however short they are.
+const filterAllowance = 16 << 10 * filterSize
+
 // maxRetainedEntries is the largest capacity of a slice that is reused for the next packet.
 const maxRetainedEntries = 256
 
@@ -69,7 +73,7 @@ func (r *reader) end() error {
 func (r *reader) charge(n int) bool {
 	r.budget -= n
 	if r.budget < 0 {
-		r.fail(&Error{Code: QuotaExceeded, Reason: "too many properties or topic filters for the size of the packet"})
+		r.fail(&Error{Code: PacketTooLarge, Reason: "too many properties or topic filters for the size of the packet"})
 		return false
 	}
 	return true

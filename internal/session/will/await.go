@@ -2,7 +2,6 @@ package will
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -16,8 +15,7 @@ import (
 // minWillPoll up to store.MaxWillPoll.
 const minWillPoll = 2 * time.Millisecond
 
-// ErrTimeout means that Await has given up. store.ErrNoTurn accompanies it if Await was waiting for
-// another node.
+// ErrTimeout means that Await has given up.
 var ErrTimeout = errors.New("timed out waiting for the store")
 
 // Await publishes the wills of the client's earlier connections that are due, and waits until none
@@ -60,8 +58,6 @@ func (p *Publisher) Await(client string, maxWait time.Duration, hasEnded func() 
 		case !timedOut:
 		case p.opts.KeepWaiting != nil && p.opts.KeepWaiting():
 			timeout = time.After(time.Second)
-		case w == nil:
-			return fmt.Errorf("%w: %w", ErrTimeout, store.ErrNoTurn)
 		default:
 			return ErrTimeout
 		}

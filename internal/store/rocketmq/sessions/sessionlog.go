@@ -311,7 +311,7 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	// An unavailable queue refuses the CONNECT at once.
 	if l.Unavailable(q) == nil {
 		if !l.windows[q].enter(l.Lag(q), waitUntil) {
-			return nil, fmt.Errorf("%w: %w with the session log, and %w", store.ErrUnavailable, store.ErrBehind, store.ErrNoTurn)
+			return nil, fmt.Errorf("%w: %w with the session log, and other work came first", store.ErrUnavailable, store.ErrBehind)
 		}
 		defer func() { l.windows[q].leave(l.Lag(q)) }()
 	}
@@ -360,15 +360,14 @@ func (l *sessionLog) WithdrawHeldWill(client string, id uint64) (withdrawn bool,
 	return l.Core.WithdrawHeldWill(client, id)
 }
 
-// explainTimeout adds store.ErrBehind and store.ErrNoTurn to err if this node's view of a client's
-// queue lags.
+// explainTimeout adds store.ErrBehind to err if this node's view of a client's queue lags.
 func (l *sessionLog) explainTimeout(client string, err error) error {
 	const minLag = time.Second // less explains no timeout
 	lag, _ := l.queues[sessionlog.QueueOf(client, len(l.queues))].Backlog()
 	if lag < minLag {
 		return err
 	}
-	return fmt.Errorf("%w: %w: %w, and is %v behind", err, store.ErrNoTurn, store.ErrBehind, lag.Round(time.Second))
+	return fmt.Errorf("%w: %w, and is %v behind", err, store.ErrBehind, lag.Round(time.Second))
 }
 
 // Clustered implements store.Shares.
