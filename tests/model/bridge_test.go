@@ -81,8 +81,8 @@ func (w *world) bridgeDrainTime() (d time.Duration) {
 	return d + bridgeRecovery
 }
 
-// retryTime returns how long a retry may occupy the link. A remote broker with lenientMqtt reads
-// all of a message that is too large for it.
+// retryTime returns how long a retry may occupy the link. The remote broker reads all of a
+// message that is too large for it.
 func (w *world) retryTime() (d time.Duration) {
 	for _, m := range where(w.messages, w.exceedsRemoteLimit) {
 		d = max(d, w.links[0].transferTime(m.size+100))

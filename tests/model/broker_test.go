@@ -52,7 +52,6 @@ type process struct {
 
 	clockAhead   atomic.Int64 // of the rest of the cluster, in nanoseconds
 	needsRepair  bool         // the next startup has the flag --repair
-	flipsLenient bool         // the node's lenientMqtt is the opposite of the broker's setting
 	restoreOrder func()       // not nil while the node runs without orderedGroups
 
 	current *incarnation
@@ -198,9 +197,6 @@ func (p *process) loadConfig() *config.Config {
 	if p.restoreOrder != nil {
 		set = slices.DeleteFunc(set, func(s string) bool { return strings.HasPrefix(s, "orderedGroups=") })
 	}
-	if p.flipsLenient {
-		set = append(set, fmt.Sprint("lenientMqtt=", !slices.Contains(set, "lenientMqtt=true")))
-	}
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: p.dataDir, Set: set})
 	p.w.must("load the configuration", err)
 	return cfg
@@ -275,7 +271,7 @@ func (p *process) restart(s step) {
 	if s.has("wipe") {
 		p.awaitUserCopies()
 	}
-	defer p.w.record(&p.faults, &p.outages, &p.restarts)()
+	defer p.w.record(&p.faults, &p.outages)()
 	p.stop(s.verb() == "crash")
 	if p.clustered && s.has("wipe") {
 		p.replaceDisk()
@@ -283,9 +279,6 @@ func (p *process) restart(s step) {
 	}
 	if s.has("toggleOrder") {
 		p.toggleOrder()
-	}
-	if s.has("toggleLenient") {
-		p.flipsLenient = !p.flipsLenient
 	}
 	p.w.sleep(s.seconds("for") + pause)
 	p.start()

@@ -129,7 +129,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	})
 	g.addDrains(seed)
 	g.amend(rand.NewPCG(seed, 0x9a7e), with, without, []feature{{"programs", 50, 0, (*generator).addPrograms}})
-	g.amend(rand.NewPCG(seed, 0x1e41), with, without, []feature{{"lenient", 50, 0, (*generator).addLenient}})
+	g.amend(rand.NewPCG(seed, 0x1e41), with, without, []feature{{"oversized", 50, 0, (*generator).addOversized}})
 	g.amend(rand.NewPCG(seed, 0x7a11), with, without, []feature{{"validation", 25, 0, (*generator).addValidation}})
 	g.amend(rand.NewPCG(seed, 0x5ba7), with, without, []feature{{"exclusions", 40, 0, (*generator).addExclusions}})
 	g.amend(rand.NewPCG(seed, 0xf03e), with, without, []feature{{"foreign-topics", 40, 0, (*generator).addForeignTopics}})

@@ -57,7 +57,6 @@ type site struct {
 	quotas      spans // the fills that were quotas
 	shortages   spans // its nodes were close to memoryLimit
 	slowViews   spans // its nodes read the retained message log slowly
-	restarts    spans // the faults in which a node only restarted
 	drains      spans // a drain may have been disconnecting clients
 	crashes     spans // a node was found to have lost power
 	starts      spans // a node became ready
@@ -143,6 +142,8 @@ type connection struct {
 	reason mqtt.ReasonCode // in the broker's DISCONNECT
 
 	drained bool // it was open when a drain of its node began to disconnect clients
+
+	skipped instant // when an MQTT 3 client first sent a message that gets no answer, or 0
 }
 
 type ending int

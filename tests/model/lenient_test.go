@@ -5,34 +5,30 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // These rules follow docs/reference/libraries.md.
 
-// addLenient turns on lenientMqtt. In some scripts, nodes change the setting when they restart, so
-// that they differ, and sessions meet both values.
-func (g *generator) addLenient() {
-	g.addSettings("lenientMqtt=true")
-	toggles := g.chance(40)
+// skipGrace is how long an MQTT 3 connection lasts after a message that gets no answer.
+const skipGrace = 5 * time.Second
+
+// addOversized lets clients send messages that the broker has to skip.
+func (g *generator) addOversized() {
 	for i, s := range g.script {
-		switch verb := s.verb(); {
-		case verb == "remote" && g.chance(70):
-			g.script[i] = append(s, "lenientMqtt=true")
-		case verb == "publish" && g.chance(5):
+		if s.verb() == "publish" && g.chance(5) {
 			g.script[i] = slices.Insert(s, 2, "oversized")
-		case (verb == "restart" || verb == "crash") && toggles && g.chance(60):
-			g.script[i] = append(s, "toggleLenient")
 		}
 	}
 }
 
-// sendOversized sends a message above maxPacketSizeInByte, if the node would skip it. The message
-// is not in the history, so any subscriber that received it would find it corrupt. In MQTT 3, it is
-// not among the requests either, which makes any acknowledgment a stray one.
+// sendOversized sends a message above maxPacketSizeInByte. The message is not in the history, so
+// any subscriber that received it would find it corrupt. In MQTT 3, it is not among the requests
+// either, which makes any acknowledgment a stray one.
 func (c *client) sendOversized(s step) {
-	if c.conn == nil || !c.conn.node.lenient {
+	if c.conn == nil {
 		return
 	}
 	p := &mqtt.Publish{
@@ -44,6 +40,7 @@ func (c *client) sendOversized(s step) {
 		p.PacketID = c.begin(&request{oversized: true}).id
 	default:
 		p.PacketID = math.MaxUint16 - uint16(len(c.skips))
+		c.conn.skipped = cmp.Or(c.conn.skipped, c.w.now())
 	}
 	c.skips = append(c.skips, at(c.w.now()))
 	c.send(p)
@@ -56,16 +53,22 @@ func isTemporary(code mqtt.ReasonCode) bool {
 	}, code)
 }
 
-// checkLenientConnection requires that no packet makes a library give up for a temporary cause.
+// checkLenientConnection requires that no packet makes a library give up for a temporary cause,
+// and that no client waits forever for the answer to a skipped message.
 func (o *oracle) checkLenientConnection(d *device, c *connection) {
 	switch {
-	case !c.node.lenient:
 	case c.connack != nil && isTemporary(c.connack.Code):
-		o.report("refused despite lenientMqtt", "%s at %v: %v", d.name, c.opened.to, c.connack.Code)
+		o.report("temporary cause in CONNACK", "%s at %v: %v", d.name, c.opened.to, c.connack.Code)
 	case isTemporary(c.reason):
-		o.report("DISCONNECT despite lenientMqtt", "%s at %v: %v", d.name, c.ended.to, c.reason)
+		o.report("temporary cause in DISCONNECT", "%s at %v: %v", d.name, c.ended.to, c.reason)
+	case c.skipped != 0 && d.deadline(o.settled(d.site, d.deadline(c.skipped))+skipGrace) < min(c.ended.from, o.end):
+		o.report("connection outlasts a skipped message", "%s since %v", d.name, c.skipped)
 	}
 }
+
+// mayEndForSkip reports whether the broker had to close the connection, because MQTT 3 has no other
+// way to refuse a message that is too large.
+func (c *connection) mayEndForSkip() bool { return c.skipped != 0 && c.ended.to >= c.skipped+skipGrace }
 
 type copyOf struct {
 	message *message
@@ -74,7 +77,7 @@ type copyOf struct {
 
 // copyID returns the subscription identifier for which d may be one of several copies, or 0.
 func (d *delivery) copyID() uint32 {
-	if d.via.node.lenient && len(d.ids) == 1 {
+	if len(d.ids) == 1 {
 		return d.ids[0]
 	}
 	return 0
@@ -92,11 +95,11 @@ func (d *delivery) withQoSOfOtherCopies() *delivery {
 	return &highest
 }
 
-// checkIdentifiers requires that a packet names no subscription twice. With lenientMqtt, it names
+// checkIdentifiers requires that a packet names no subscription twice. It names
 // only one, unless it is a QoS 2 message of a persistent session.
 func (o *oracle) checkIdentifiers(d *delivery) {
 	distinct := len(slices.Compact(slices.Sorted(slices.Values(d.ids))))
-	mayMerge := !d.via.node.lenient || (d.qos == 2 && d.session.expiry > 0)
+	mayMerge := d.qos == 2 && d.session.expiry > 0
 	if distinct < len(d.ids) || (distinct > 1 && !mayMerge) {
 		o.report("wrong identifiers", "%s received %v with %v", d.session.device.name, d.message, d.ids)
 	}
@@ -106,7 +109,7 @@ func (o *oracle) checkIdentifiers(d *delivery) {
 // has enough of them to reach the limit of those that may wait.
 func (o *oracle) checkLenientSuback(sub *subscription) {
 	d := sub.session.device
-	if !sub.via.node.lenient || !o.mustBeGranted(sub) || d.site.faultsExcept(d.site.fills).overlaps(sub.requested) {
+	if !o.mustBeGranted(sub) || d.site.faultsExcept(d.site.fills).overlaps(sub.requested) {
 		return
 	}
 	due := o.settled(d.site, d.deadline(sub.requested.from))
@@ -114,7 +117,7 @@ func (o *oracle) checkLenientSuback(sub *subscription) {
 	canceled := sub.unsubscribed || (d.version != mqtt.V5 && sub.via.ending == closed && sub.via.ended.overlaps(at(sub.requested.to)))
 	switch {
 	case sub.refused && !canceled:
-		o.report("subscription refused despite lenientMqtt", "%s to %s at %v", d.name, sub.name, sub.requested.from)
+		o.report("subscription refused on a full disk", "%s to %s at %v", d.name, sub.name, sub.requested.from)
 	case d.deadline(due) < min(sub.requested.to, sub.via.ended.from, o.end):
 		o.report("subscription not acknowledged", "%s to %s at %v", d.name, sub.name, sub.requested.from)
 	}

@@ -31,8 +31,6 @@ type incarnation struct {
 	alive  span   // includes its startup and shutdown
 	ready  span
 	killed bool
-
-	lenient bool // it has lenientMqtt
 }
 
 func (n *incarnation) String() string { return fmt.Sprintf("%s (%s)", n.name, n.id) }
@@ -93,7 +91,6 @@ func (p *process) nodeName() string { return fmt.Sprint("node-", p.port) }
 // beginIncarnation records a node that has just become ready.
 func (p *process) beginIncarnation(launched instant) {
 	p.current = &incarnation{machine: &p.machine, name: p.nodeName(), alive: since(launched), ready: since(p.w.now())}
-	p.current.lenient = p.config.Sessions.Lenient
 	if p.clustered {
 		p.incarnations = append(p.incarnations, p.current)
 		p.current.id = p.listNodes()[0].ID

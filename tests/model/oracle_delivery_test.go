@@ -256,7 +256,7 @@ func (o *oracle) checkCompleteness(s *session) {
 			}
 			got := where(s.deliveriesOf(m), func(d *delivery) bool {
 				// A program that dispatches by identifier ignores the other subscriptions' copies.
-				isForSub := len(d.ids) == 0 || sub.isNamedBy(d.ids) || !d.via.node.lenient
+				isForSub := len(d.ids) == 0 || sub.isNamedBy(d.ids)
 				return (isForSub && d.qos >= qos) || sub.replay > 0 || d.retained
 			})
 			switch {

@@ -174,7 +174,7 @@ func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
 		keptTrying := len(attempts) > 2 && attempts[0].opened.from <= minute.from &&
 			attempts[len(attempts)-1].opened.to >= d.from-time.Second
 		mayHaveEntered := func(c *connection) bool {
-			return c.session != nil || (c.connack == nil && (!c.node.lenient || c.ending != closed))
+			return c.session != nil || (c.connack == nil && c.ending != closed)
 		}
 		if !keptTrying || dev.site.starts.overlaps(minute) || slices.ContainsFunc(attempts, mayHaveEntered) {
 			continue

@@ -2,8 +2,6 @@ package model
 
 import (
 	"slices"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // These rules follow "Presence", "Wills when a broker stops" and "Reconnect storms" in
@@ -12,9 +10,7 @@ import (
 // checkProgram requires that a program is back at the end of a run, and is shown as back.
 func (o *oracle) checkProgram(p *program) {
 	for _, v := range where(p.visits, (*visit).refused) {
-		if v.node.lenient || !o.mayRefuseProgram(v) {
-			o.report("program refused without cause", "%s at %v: %v %s", v.id, v.opened.to, v.connack.Code, v.connack.Reason)
-		}
+		o.report("program refused without cause", "%s at %v: %v %s", v.id, v.opened.to, v.connack.Code, v.connack.Reason)
 	}
 	if p.hasGivenUp() {
 		return
@@ -32,16 +28,6 @@ func (o *oracle) checkProgram(p *program) {
 	case p.status != online && !o.mayTimeOutLater(p):
 		o.report("connected program not shown as online", "%s connected at %v, but its status is %q", last.id, last.opened.to, p.status)
 	}
-}
-
-// mayRefuseProgram is stricter than mayRefuse, because some programs never retry. A restart that
-// is over is no cause, and neither is the wait behind other clients that any fault can cause.
-func (o *oracle) mayRefuseProgram(v *visit) bool {
-	local := o.sites[0]
-	if v.connack.Code == mqtt.ServerBusy {
-		return local.shortages.extend(local.grace()).overlaps(v.opened)
-	}
-	return !v.node.ready.surrounds(v.opened) || local.faultsExcept(local.restarts).overlaps(v.opened) || o.crowded.overlaps(v.opened)
 }
 
 // mayTimeOutLater reports whether the broker may rightly have published the will of an earlier

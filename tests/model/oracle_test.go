@@ -194,7 +194,7 @@ func (o *oracle) checkConnections(d *device) {
 			o.checkStoredUser(c)
 			stalled := c.ended.from < c.ended.to
 			byOperator := c.drained || d.kicks.overlaps(c.ended.widen(d.site.lag()))
-			if c.ending == closed && !barred && !stalled && !byOperator && !o.impaired(d.site, c.ended) {
+			if c.ending == closed && !barred && !stalled && !byOperator && !c.mayEndForSkip() && !o.impaired(d.site, c.ended) {
 				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
 			}
 		case c.ending != closed || barred || d.site.mayRefuse(c):

@@ -231,8 +231,7 @@ func (o *oracle) mayBeRevoked(c *connection) bool {
 // mayLackList reports whether a node was rightly unavailable while it read the very first user.
 func (o *oracle) mayLackList(l *login) bool {
 	first := slices.IndexFunc(o.userChanges, func(c *userChange) bool { return c.setsPassword() && c.acknowledged() })
-	unavailable := (l.connack == nil && l.lenient) || (l.connack != nil && l.connack.Code == mqtt.ServerUnavailable)
-	return o.sites[0].clustered && unavailable &&
+	return o.sites[0].clustered && l.connack == nil &&
 		first >= 0 && l.opened.overlaps(span{o.userChanges[first].from, o.userChanges[first].to + userLag})
 }
 

@@ -13,7 +13,6 @@ import (
 //	restart [for=SECONDS]                 shut down gracefully, and stay down for that long
 //	crash [for=SECONDS] [wipe]            lose power; on RocketMQ, wipe also loses dataDir
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
-//	restart toggleLenient                 also for crash: turn the node's lenientMqtt on or off
 //	doom operation=N                      lose power at the Nth disk operation from now
 //	doom operation=N eio                  make the disk fail for a while instead
 //	damage [back=N] [size=SIZE] [crash]   stop, overwrite the block of the Nth record from the end
@@ -161,7 +160,7 @@ func (w *world) dispatch(s step) {
 //	stall [reading], resume               stop acknowledging, or even reading
 //	publish MESSAGE [count=N] [paced]
 //	publish MESSAGE count=N mixed         count down through the QoS levels
-//	publish MESSAGE oversized             with lenientMqtt, first send one that is too large
+//	publish MESSAGE oversized             first send one that is too large
 //	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
 //	unsubscribe [filter=FILTER] [group=NAME]
 //	request [topic=TOPIC] [expiry=SECONDS] [site=N] [named] [silent] [want=reply|true|false]
@@ -313,9 +312,7 @@ func (w *world) drain() {
 	for _, c := range w.clients {
 		c.publish(stepf("publish topic=a/1 qos=1"))
 	}
-	if w.remote.text("lenientMqtt") == "true" {
-		w.sleep(2 * w.retryTime()) // a success on the same topic starts another retry
-	}
+	w.sleep(2 * w.retryTime()) // a success on the same topic starts another retry
 	w.sleep(2*grace + pause)
 	w.supervise()
 	w.listProblems()

@@ -69,7 +69,6 @@ type login struct {
 	connack            *mqtt.Connack
 	disconnect         *mqtt.Disconnect
 	ended              instant
-	lenient            bool // its node has lenientMqtt
 	drained            bool // a drain of its node has ended it
 
 	socket *memnet.Socket
@@ -240,7 +239,6 @@ func (p *process) logIn(user string, passwords int) (begun []*login) {
 		if l.socket == nil {
 			break
 		}
-		l.lenient = p.current.lenient
 		l.id, l.opened = fmt.Sprint("login-", len(w.logins)), window{span: since(w.now()), finished: len(w.userChanges)}
 		l.socket.Push((&mqtt.Connect{
 			Version: mqtt.V5, ClientID: []byte(l.id), CleanStart: true, ReceiveMaximum: 1,
