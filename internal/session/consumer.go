@@ -96,12 +96,14 @@ func (c *Consumer) takeSession() (*store.Session, error) {
 	c.mu.Unlock()
 	// A client may have used the ID before the consumer was configured. It loses the ID even if it
 	// is connected.
-	if other, err := c.m.opts.Store.Load(c.id); err == nil && other != nil && other.Principal != c.principal {
-		if err := c.deleteOtherUsersSession(other, 0); err != nil {
+	before, err := c.m.opts.Store.Load(c.id)
+	if err == nil && before != nil && before.Principal != c.principal {
+		if err := c.deleteOtherUsersSession(before, 0); err != nil {
 			return nil, err
 		}
+		before = nil
 	}
-	old, err := c.m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: c.opts.Expiry})
+	old, err := c.m.connectOver(before, &store.Change{Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: c.opts.Expiry})
 	if err != nil {
 		return nil, err
 	}

@@ -97,6 +97,7 @@ func (m *Manager) beginShutdown() []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closing = true
+	m.counting.stop()
 	m.wills.BeginShutdown()
 	return m.allClientsLocked()
 }

@@ -114,7 +114,7 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	if willAt > now {
 		connect.Will = before.Will
 	}
-	s, err := m.opts.Store.Connect(connect)
+	s, err := m.connectOver(before, connect)
 	if err != nil {
 		return err
 	}

@@ -4,12 +4,16 @@ import (
 	"errors"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // sweep removes up to maxSweep expired sessions. It stops waiting for the removals once they make
 // no progress, because one of them can take as long as the outage of a RocketMQ broker.
 func (m *Manager) sweep() {
+	if m.wills.InGrace() {
+		return
+	}
 	now := m.opts.Now()
 	ids, err := m.opts.Store.Expired(now, maxSweep)
 	if err != nil {
@@ -20,7 +24,7 @@ func (m *Manager) sweep() {
 	// The removals share their syncs, as the CONNECTs that created the sessions did. One at a time,
 	// they would fall behind a fleet that keeps changing its client IDs.
 	finished := make(chan struct{}, maxConcurrentRemovals)
-	for running := 0; running > 0 || len(ids) > 0; {
+	for running := 0; (running > 0 || len(ids) > 0) && m.counting.ctx.Err() == nil; {
 		if len(ids) > 0 && running < maxConcurrentRemovals {
 			id := ids[0]
 			ids = ids[1:]
@@ -51,10 +55,7 @@ func (m *Manager) removeIfExpired(id string, by int64) {
 			if old.ExpiresAt == 0 || old.ExpiresAt > by {
 				return
 			}
-			err = m.removeRevision(old, revision)
-			if err == nil {
-				m.expired.Add(1)
-			}
+			err = m.removeExpired(old, revision)
 		})
 	}
 
@@ -62,6 +63,24 @@ func (m *Manager) removeIfExpired(id string, by int64) {
 	if err != nil && !errors.Is(err, store.ErrTakenOver) {
 		m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 	}
+}
+
+// removeExpired removes an expired session and reports its backlog, or leaves it to a later sweep.
+func (m *Manager) removeExpired(old *store.Session, revision uint64) error {
+	if m.outlivesExpiredMembers(old) {
+		return nil
+	}
+	lost := m.countBacklog(old, sweepCountTime)
+	if m.counting.ctx.Err() != nil { // the shutdown may have cut the count short
+		return nil
+	}
+
+	if err := m.removeRevision(old, revision); err != nil {
+		return err
+	}
+	m.reportLoss(lost, drop.SessionExpired)
+	m.expired.Add(1)
+	return nil
 }
 
 // ExpiredSessions returns how many sessions this node has removed because they had expired.

@@ -34,6 +34,7 @@ func New(opts Options) (*Manager, error) {
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
 	m.work = pool.New(opts.Limits.Readers)
 	m.consumers.scans = make(chan struct{}, min(max(opts.Limits.Readers/4, 1), maxScans))
+	m.counting = newBacklogCounting(cap(m.consumers.scans))
 	if err := m.loadGroups(); err != nil {
 		m.work.Close()
 		return nil, err
@@ -53,6 +54,7 @@ func New(opts Options) (*Manager, error) {
 		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread, MissedRetained: m.missedRetainedOf,
 	})
 	m.stopped.Go(m.tick)
+	m.stopped.Go(func() { m.everyInterval(m.sweep) }) // its counts must not delay the checkpoints
 	m.stopped.Go(m.publishDelayed)
 	m.stopped.Go(m.searchSuspensions)
 	m.stopped.Go(func() { m.everyInterval(m.retryHeldSubscriptions) })

@@ -12,17 +12,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// tick runs the periodic housekeeping. Its main jobs are to store the progress of sessions and
-// groups, and to remove expired sessions.
+// tick runs the periodic housekeeping. Its main job is to store the progress of sessions and
+// groups.
 func (m *Manager) tick() {
 	var last []store.Position
 	var drops dropLog
 	m.everyInterval(func() {
 		last = m.checkpoint(last)
 		m.groups.Save()
-		if !m.wills.InGrace() {
-			m.sweep()
-		}
 		m.wakePayloadWaiters()
 		drops.logDrops(m)
 		m.connections.Prune(m.opts.Now())

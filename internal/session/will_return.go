@@ -216,7 +216,7 @@ func (m *Manager) tryPutBack(w *will.Withdrawn) error {
 	if before != nil {
 		connect.Expiry = before.Expiry
 	}
-	s, err := m.opts.Store.Connect(connect)
+	s, err := m.connectOver(before, connect)
 	switch {
 	case err != nil:
 		return err

@@ -18,7 +18,7 @@ import (
 type Event struct {
 	ID      int64     `json:"id" doc:"Increases by one with each event on its node."`
 	Time    time.Time `json:"time" doc:"When the event occurred."`
-	What    string    `json:"what" doc:"The kind of event: disconnected, another node died, another node stopped, another node returned, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
+	What    string    `json:"what" doc:"The kind of event: disconnected, another node died, another node stopped, another node returned, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent, message not retained or backlog lost."`
 	Client  string    `json:"client,omitempty" doc:"The client ID, cut at 256 bytes."`
 	User    string    `json:"user,omitempty" doc:"The client's user, or the operator who acted."`
 	Address string    `json:"address,omitempty" doc:"The address of the client or the operator."`

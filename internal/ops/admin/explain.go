@@ -87,6 +87,7 @@ func (e *explainer) run() *Explanation {
 	if e.topic != "" {
 		checks = append(checks, e.checkTopic, e.checkStore, e.checkReads, e.checkPublishes)
 	}
+	checks = append(checks, e.noteLostBacklog)
 	if e.id != "" {
 		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkConsumerSession, e.checkOtherNodes, e.checkClient)
 	}

@@ -17,7 +17,7 @@ func (e *explainer) checkClient() bool {
 	one, err := e.a.localClient(e.id)
 	var adminErr *Error
 	if errors.As(err, &adminErr) && adminErr.Kind == NotFound {
-		e.out.isAbsent, e.out.isUnknown = true, e.lastEnd() == nil
+		e.out.isAbsent, e.out.isUnknown = true, e.lastEnd() == nil && e.lostBacklog() == nil
 		return e.checkUser("") && e.explainAbsence()
 	}
 	if err != nil {
@@ -104,8 +104,10 @@ func (e *explainer) lastDisconnect() string {
 func (e *explainer) explainAbsence() bool {
 	const check = "check the exact spelling of the ID, the address and port that the device connects to, " +
 		"and the events for failed handshakes"
-	ev := e.lastEnd()
+	ev, lost := e.lastEnd(), e.lostBacklog()
 	switch {
+	case lost != nil && (ev == nil || !lost.last.Before(ev.last)):
+		return e.stop("the client is not connected and has no session anymore, because "+lost.Reason, lost.Hint)
 	case ev == nil && e.a.cluster.IsStandalone() && e.a.opts.History.events.hasAllEvents():
 		return e.stop("no client with this ID has connected since the node started"+e.unnamedRefusals(), check)
 	case ev == nil:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // maxEvidenceGroups limits the groups in one node's evidence. The members of further groups are
@@ -53,6 +54,7 @@ type evidenceEvent struct {
 	FirstLevel string    `json:"firstLevel,omitempty"`
 
 	ReasonCode mqtt.ReasonCode `json:"reasonCode,omitempty"` // version 0.6 sends and reads only Code
+	Fields     []EventField    `json:"fields,omitempty"`     // only for a lost backlog
 }
 
 // nodeEvent is an event, with the node that has recorded it.
@@ -68,7 +70,7 @@ func (e *explainer) collectEvidence() (own evidence) {
 	}
 	e.out = &own.Findings // without the steps of checkTopic, which are the same on every node
 
-	var events []*nodeEvent
+	events := []*nodeEvent{e.lostBacklog()}
 	if e.topic != "" {
 		events = append(events, e.refusedPublish())
 	}
@@ -88,13 +90,18 @@ func (e *explainer) collectEvidence() (own evidence) {
 	}
 
 	for _, ev := range events {
-		if ev != nil {
-			own.Events = append(own.Events, evidenceEvent{
-				Last: ev.last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
-				Topic: ev.details.topic, Filter: ev.details.filter, Rule: ev.details.rule, FirstLevel: ev.details.firstLevel,
-				ReasonCode: ev.ReasonCode,
-			})
+		if ev == nil {
+			continue
 		}
+		one := evidenceEvent{
+			Last: ev.last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
+			Topic: ev.details.topic, Filter: ev.details.filter, Rule: ev.details.rule, FirstLevel: ev.details.firstLevel,
+			ReasonCode: ev.ReasonCode,
+		}
+		if ev.What == session.ReportBacklogLost {
+			one.Fields = ev.Fields
+		}
+		own.Events = append(own.Events, one)
 	}
 	return own
 }
@@ -103,6 +110,7 @@ func (ev *evidenceEvent) event() Event {
 	e := Event{
 		last: ev.Last, What: ev.What, Client: ev.Client, User: ev.User, By: ev.By, Code: ev.Code, Reason: ev.Reason, Hint: ev.Hint,
 		details: details{topic: ev.Topic, filter: ev.Filter, rule: ev.Rule, firstLevel: ev.FirstLevel}, ReasonCode: ev.ReasonCode,
+		Fields: ev.Fields,
 	}
 	e.adoptCode()
 	return e

@@ -34,6 +34,8 @@ var dropCauses = []dropCause{
 	{drop.Unprintable, "unprintable", "with control characters in the topic", drop.Unprintable.Remedy()},
 	{drop.NotRetained, "not_retained", "delivered but not retained", `the log line "message not retained" has the cause`},
 	{drop.NoSpace, "deleted", "deleted while pending for a session", drop.NoSpace.Remedy()},
+	{drop.SessionExpired, "session_expired", "or more pending for sessions that expired", drop.SessionExpired.Remedy()},
+	{drop.SessionReplaced, "session_replaced", "or more pending for sessions that another user replaced", drop.SessionReplaced.Remedy()},
 }
 
 // describe returns the text and the remedy for n drops.

@@ -19,6 +19,7 @@ var eventKinds = []option{
 	{"publish refused", "refused publishes"},
 	{"subscription refused", "refused subscriptions"},
 	{"not sent", "messages not sent"},
+	{"backlog lost", "lost backlogs"},
 }
 
 func (p *activityPage) render(bool) content {

@@ -228,6 +228,8 @@ func messages() []family {
 			p(s.Sessions.Dropped.Count(drop.Unprintable), "unprintable")
 			p(s.Sessions.Dropped.Count(drop.Denied)+s.Sessions.Dropped.Count(drop.DeniedByServer), "denied")
 			p(s.Sessions.Dropped.Count(drop.NoSpace)+s.Sessions.Dropped.Count(drop.BridgeRemoved), "deleted")
+			p(s.Sessions.Dropped.Count(drop.SessionExpired), "session_expired")
+			p(s.Sessions.Dropped.Count(drop.SessionReplaced), "session_replaced")
 		}, "Number of messages dropped, counted once per recipient. full: a QoS 0 message for a slow client whose backlog "+
 			"reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
 			"shared_gone: a QoS 2 message was assigned to a shared subscription member, and that member's session ended. "+
@@ -235,7 +237,9 @@ func messages() []family {
 			"no_reader: no member of a shared subscription may read the topic. unprintable: see allowControlCharacters. "+
 			"denied: the client may not read the topic, which is routine if its filter is wider than its permissions. "+
 			"deleted: the embedded store had no space for a pending message (see store_pending_deleted_total), a will, "+
-			"or a message that a bridge or webhook collected after its removal."),
+			"or a message that a bridge or webhook collected after its removal. "+
+			"session_expired, session_replaced: pending when a session expired or another user replaced it; "+
+			"a minimum, because at most 10,000 are counted per session."),
 		single(counter, "publishes_held_back_total", func(s *Sources) int64 { return s.Sessions.Throttled.Load() },
 			"Number of publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
 		labeled(counter, "publishes_refused_total", "reason", func(s *Sources, p put) {
