@@ -14,7 +14,6 @@ services:
     restart: always # a reload with "docker kill -s HUP" would cancel unless-stopped
     ports: ["1883:1883", "127.0.0.1:9090:9090"] # port 9090 has no authentication
     environment:
-      ROCKETMQTT_LENIENT_MQTT: ${LENIENT_MQTT:-false} # true is recommended
       ROCKETMQTT_USERNAME: fleet
       ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}
     volumes: ["data:/data"]

@@ -22,7 +22,6 @@ x-node: &node
     ROCKETMQTT_PROXY_PROTOCOL_TRUSTED_IPS: &balancer 172.29.83.2
     ROCKETMQTT_FORWARDED_FOR_TRUSTED_IPS: *balancer
     ROCKETMQTT_CONSOLE_PASSWORD: ${CONSOLE_PASSWORD:-} # without one, the console is off
-    ROCKETMQTT_LENIENT_MQTT: ${LENIENT_MQTT:-false} # true is recommended
     ROCKETMQTT_USERNAME: fleet
     ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}
 x-namesrv: &namesrv

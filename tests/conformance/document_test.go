@@ -226,27 +226,27 @@ func externalTests(t *testing.T, root, where string) []string {
 	return out
 }
 
-const lenientSection = `
-## With lenientMqtt
+const deviationsSection = `
+## Deviations
 
-The tests below run without [lenientMqtt](docs/reference/libraries.md#what-lenientmqtt-changes).
-These changes of that key depart from the specifications:
+The broker departs from the specifications where a common library would otherwise lose messages or
+stay offline:
 
-| Change | What the specifications require |
-| --- | --- |
-| In MQTT 3, an oversized QoS 1 or 2 message is never acknowledged, but later ones are. | MQTT-3.3.4-1, MQTT-4.3.2-2, MQTT-4.3.3-2, MQTT-4.6.0-2 and MQTT-4.6.0-3 of 3.1.1: each PUBLISH is acknowledged, in order. |
-| In MQTT 5, an oversized PUBLISH gets 0x97, and the connection stays open. | Exceeding the Maximum Packet Size (MQTT-3.2.2-15) is a Protocol Error, which closes the connection (MQTT-4.13.1-1). |
-| A client that exceeds the Receive Maximum is slowed down. | Such a client (MQTT-3.3.4-7) gets DISCONNECT 0x93. |
-| A PUBREL for an unknown packet ID gets success. | No numbered statement, but the reason code for this case is 0x92. |
+| Behavior | What the specifications require | Who needs it |
+| --- | --- | --- |
+| In MQTT 3, an oversized QoS 1 or 2 message is not acknowledged, but later ones are, until the connection ends 5 s later. | MQTT-3.3.4-1, MQTT-4.3.2-2, MQTT-4.3.3-2, MQTT-4.6.0-2 and MQTT-4.6.0-3 of 3.1.1: each PUBLISH is acknowledged, in order. | libmosquitto, mosquitto's bridge, and Paho for Python and Go resend it first after each reconnect, so nothing else would pass. |
+| In MQTT 5, an oversized PUBLISH gets 0x97, and the connection stays open. | Exceeding the Maximum Packet Size (MQTT-3.2.2-15) is a Protocol Error, which closes the connection (MQTT-4.13.1-1). | MQTT.js, Node-RED, and Paho for Python and Go would resend it endlessly. |
+| A client that exceeds the Receive Maximum is slowed down, unless it does so with unreleased QoS 2 messages. | Such a client (MQTT-3.3.4-7) gets DISCONNECT 0x93. | MQTT.js, Node-RED and MQTTnet ignore that limit. |
+| A PUBREL for an unknown packet ID gets success, unless its message was refused on that connection. | No numbered statement, but the reason code for this case is 0x92. | MQTT.js would report a delivered message as failed after a lost PUBCOMP. |
 
-The specifications allow its other changes:
+The specifications allow [its other choices](docs/reference/libraries.md):
 
-| Change | Basis |
-| --- | --- |
-| A CONNECT that fails for a temporary cause is closed without a CONNACK. | The CONNACK is only recommended (MQTT-3.1.4-2 of 5.0, and section 3.1.4 of 3.1.1). |
-| A shutdown, a drain or an outage closes the connection without a DISCONNECT. | The server's DISCONNECT is optional (section 3.14 of 5.0). |
-| A SUBACK waits for room on a full disk. | MQTT-3.8.4-1 sets no deadline. |
-| A message is sent once for each subscription identifier. | MQTT-3.3.4-2 and MQTT-3.3.4-5 of 5.0 |
+| Behavior | Basis | Who needs it |
+| --- | --- | --- |
+| A CONNECT that fails for a temporary cause is closed without a CONNACK. | The CONNACK is only recommended (MQTT-3.1.4-2 of 5.0, and section 3.1.4 of 3.1.1). | MQTT.js and libmosquitto |
+| A shutdown, a drain or an outage closes the connection without a DISCONNECT. | The server's DISCONNECT is optional (section 3.14 of 5.0). | libmosquitto before 2.0.15 |
+| A SUBACK waits for room on a full disk. | MQTT-3.8.4-1 sets no deadline. | All, because none repeats a refused subscription |
+| A message is sent once for each subscription identifier. Eclipse Paho's interoperability suite expects one packet, so that test fails, as on mosquitto. | MQTT-3.3.4-2 and MQTT-3.3.4-5 of 5.0 | Node-RED, libmosquitto and rumqttc |
 `
 
 func render(rows []row) string {
@@ -270,7 +270,7 @@ func render(rows []row) string {
 		}
 		fmt.Fprintf(&b, "| MQTT %s | %d | %d | %d | %d |\n", v, n[""], n["tested"], n["client"], n["none"])
 	}
-	b.WriteString(lenientSection)
+	b.WriteString(deviationsSection)
 	writeStatements(&b, rows)
 	b.WriteString("\n## Not run on RocketMQ\n\n| Test | Reason |\n| --- | --- |\n")
 	reasons := skippedOnRocketMQ()

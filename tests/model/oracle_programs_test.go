@@ -1,8 +1,6 @@
 package model
 
-import (
-	"slices"
-)
+import "slices"
 
 // These rules follow "Presence", "Wills when a broker stops" and "Reconnect storms" in
 // docs/guides/devices.md.
