@@ -188,7 +188,9 @@ func TestMemoryPressure(t *testing.T) {
 	}
 	c := h.dial()
 	send(t, c, connectV5)
-	expect(t, c, []byte{0x20, 3, 0, byte(mqtt.ServerBusy), 0})
+	if got := expectEnd(t, c); len(got) > 0 {
+		t.Errorf("got the response %x", got)
+	}
 	if err := h.Ready(); err == nil || !strings.Contains(err.Error(), "memoryLimit") {
 		t.Errorf("Ready returned %v", err)
 	}

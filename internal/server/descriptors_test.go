@@ -49,7 +49,9 @@ func TestDialUsesNoFile(t *testing.T) {
 	expectRefusal := func(c net.Conn) {
 		t.Helper()
 		send(t, c, connect)
-		expect(t, c, []byte{0x20, 2, 0, 3})
+		if got := expectEnd(t, c); len(got) > 0 {
+			t.Errorf("got the response %x", got)
+		}
 		_ = c.Close()
 	}
 	awaitCounts := func(open, limit int) {

@@ -155,8 +155,8 @@ func TestConnectTimeoutEndsWithConnect(t *testing.T) {
 	expect(t, c, pingresp)
 }
 
-// Above MaxConn, a CONNECT is refused in the client's protocol version. Above MaxRefusing, the
-// socket is closed immediately. Freed slots are reused.
+// Above MaxConn, only the CONNECT of a bridge is answered. Above MaxRefusing, the socket
+// is closed immediately. Freed slots are reused.
 func TestMaxConn(t *testing.T) {
 	h := start(t, Options{MaxConn: 2, MaxRefusing: 1}, nil)
 	first, r := h.connect()
@@ -166,12 +166,12 @@ func TestMaxConn(t *testing.T) {
 		sent []byte
 		want []byte
 	}{
-		{"3.1", connectV31, []byte{0x20, 2, 0, 3}},
-		{"3.1.1", connect, []byte{0x20, 2, 0, 3}},
-		{"5", connectV5, []byte{0x20, 3, 0, 0x89, 0}},
+		{"3.1", connectV31, nil},
+		{"bridge", (&mqtt.Connect{Version: mqtt.V311, Bridge: true, CleanStart: true}).Append(nil, mqtt.V311), []byte{0x20, 2, 0, 3}},
+		{"5", connectV5, nil},
 		{"no CONNECT", pingreq, nil},
 		{"too large", frame(mqtt.CONNECT, 0, make([]byte, 20_000)), nil},
-		{"truncated", frame(mqtt.CONNECT, 0, []byte{0, 4}), []byte{0x20, 2, 0, 3}},
+		{"truncated", frame(mqtt.CONNECT, 0, []byte{0, 4}), nil},
 	} {
 		nc := h.dial()
 		send(t, nc, c.sent)

@@ -289,7 +289,7 @@ func TestWebSocketEnds(t *testing.T) {
 		h.mustDialWS()
 		ws := h.mustDialWS()
 		sendWS(t, ws, websocket.MessageBinary, connectV5)
-		if _, got := endWS(t, ws); !bytes.Equal(got, []byte{0x20, 3, 0, 0x89, 0}) {
+		if _, got := endWS(t, ws); len(got) > 0 {
 			t.Errorf("got response %x", got)
 		}
 	})

@@ -36,6 +36,7 @@ type event struct {
 	// The settings of the broker.
 	forbidden  []string // the first-level topics that the apps may not use at first
 	maxConn    int
+	maxPacket  int // only for rocketmqtt, whose default would take messages of 64 MB to exceed
 	smallDisk  bool
 	onRocketMQ bool
 	relayed    bool // the apps connect through a relay, which would hide a closed port
@@ -60,8 +61,9 @@ const (
 	// briefly is long enough for a broker or an app to react.
 	briefly = 5 * time.Second
 
-	bulkSize  = 2000
-	largeSize = 5_000_000 // above the default maxPacketSizeInByte
+	bulkSize     = 2000
+	largeSize    = 16 << 20
+	tooLargeSize = 5_000_000
 )
 
 func events() []*event {
@@ -110,7 +112,8 @@ func events() []*event {
 		{name: "retained", happen: subscribeToRetained, check: checkBulk},
 		{name: "burst-qos1", happen: publishBurst(1), check: checkBurst, watchFor: briefly},
 		{name: "burst-qos2", happen: publishBurst(2), check: checkBurst, watchFor: briefly},
-		{name: "large", happen: publishLarge, watchFor: outageTime},
+		{name: "large", happen: publishLarge, check: checkLarge},
+		{name: "too-large", happen: publishTooLarge, maxPacket: tooLargeSize / 2, relayed: true, watchFor: outageTime},
 		{name: "overlap", filters: oneMore, exactlyOnce: true, check: checkInputs},
 		{name: "identifiers-2", filters: oneMore, identifiers: true, check: checkInputs},
 		{name: "identifiers-3", filters: twoMore, identifiers: true, check: checkInputs},
@@ -340,9 +343,24 @@ func publishBurst(qos byte) func(*site) {
 	}
 }
 
-// publishLarge sends a message that only mosquitto accepts. The apps must get past it.
+func largePayload(a *app) string { return a.name() + strings.Repeat("x", largeSize) }
+
 func publishLarge(s *site) {
 	for _, a := range s.apps {
-		a.publish("extra/"+a.name(), 1, strings.Repeat("x", largeSize))
+		a.publish("readings/"+a.name(), 1, largePayload(a))
 	}
+}
+
+func checkLarge(s *site, a *app) []string {
+	return faultIf(s.backEnd.inbox.Count(largePayload(a)) == 0, "loses a large message")
+}
+
+// publishTooLarge sends a message that only mosquitto accepts. The apps must get past it, also when
+// a later reconnect makes them send it again.
+func publishTooLarge(s *site) {
+	for _, a := range s.apps {
+		a.publish("extra/"+a.name(), 1, strings.Repeat("x", tooLargeSize))
+	}
+	hold(outageTime)
+	s.relay.Cut()
 }

@@ -19,7 +19,6 @@ type exception struct {
 
 func exceptions() []exception {
 	const oldLibmosquitto = "libmosquitto before 2.0.15, which takes the broker's DISCONNECT for its own"
-	const whole = "a persistent session gets a QoS 2 message with all its identifiers, because copies would not be exactly once"
 	return []exception{
 		{
 			events: []string{"full-disk", "full-disk-new-session"}, apps: []string{"java-3"},
@@ -53,10 +52,9 @@ func exceptions() []exception {
 			events: []string{"password-rehashed"}, apps: []string{"libmosquitto-5"},
 			reason: "we send a DISCONNECT when the operator changes a client's password hash", dependsOn: oldLibmosquitto,
 		},
-		{events: []string{"identifiers-session-qos2"}, apps: []string{"nodered-5"}, reason: whole},
 		{
-			events: []string{"identifiers-session-qos2"}, apps: []string{"libmosquitto-5"},
-			reason: whole, dependsOn: "a libmosquitto that takes a second identifier for a protocol error",
+			events: []string{"too-large"}, apps: []string{"mqttjs-3", "nodered-3"},
+			reason: "MQTT 3 cannot refuse the message, and the library publishes nothing else while it resends it",
 		},
 
 		// These faults of Paho for Java occur with either broker, but not in every run.

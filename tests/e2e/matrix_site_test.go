@@ -65,13 +65,16 @@ func (s *site) startBroker(kind broker.Kind) {
 		// Several brokers and their apps share the CPU, and a burst has to outrun the disk.
 		NoRace:      true,
 		AllowErrors: s.event.smallDisk || s.event.onRocketMQ,
-		Set:         []string{"lenientMqtt=true", "bindAddress=127.0.0.1", "passwordFile=" + passwords, "aclFile=" + acl},
+		Set:         []string{"bindAddress=127.0.0.1", "passwordFile=" + passwords, "aclFile=" + acl},
 		// Without any limit on its queues, Debian's mosquitto disconnects at each denied publish.
 		Conf: []string{"password_file " + passwords, "acl_file " + acl, "max_queued_messages 100000"},
 	}
 	if limit := s.event.maxConn; limit > 0 {
 		o.Set = append(o.Set, fmt.Sprint("maxConn=", limit))
 		o.ListenerConf = []string{fmt.Sprint("max_connections ", limit)}
+	}
+	if limit := s.event.maxPacket; limit > 0 {
+		o.Set = append(o.Set, fmt.Sprint("maxPacketSizeInByte=", limit))
 	}
 	if s.event.smallDisk {
 		o.Dir = mountSmallDisk(s.t)

@@ -15,7 +15,7 @@ import (
 // parallelEvents is limited by memory, because an event mostly waits, and its apps need about 1 GB.
 const parallelEvents = 4
 
-// TestLibraries runs real client libraries through everyday events, on our broker with lenientMqtt
+// TestLibraries runs real client libraries through everyday events, on our broker with its defaults
 // and on mosquitto. None may be worse off with us, except for those in exceptions. With -v, it
 // prints the table. To run one event, use -run 'TestLibraries/^restart$'.
 func TestLibraries(t *testing.T) {
