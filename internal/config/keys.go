@@ -131,7 +131,7 @@ func clientKeys() []Key {
 		key(ConnectConf, "maxKeepAlive", "0", durations(0, math.MaxUint16*time.Second, false),
 			func(c *Config) *time.Duration { return &c.Sessions.MaxKeepAlive },
 			"Maximum keep-alive interval. An MQTT 5 client that requests more is assigned this value. 0 means no limit."),
-		key(ConnectConf, "maxSessionExpiry", "7d", durations(time.Second, (math.MaxUint32-1)*time.Second, true),
+		key(ConnectConf, "maxSessionExpiry", "30d", durations(time.Second, (math.MaxUint32-1)*time.Second, true),
 			func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
 			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0.",
 			mustAgree),

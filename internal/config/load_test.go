@@ -58,7 +58,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Shutdown: Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{
-			MaxExpiry: 7 * 24 * time.Hour, ReceiveMaximum: 32767, MaxInflight: 1024, MaxInflightQoS2: 20, TopicAliases: 32,
+			MaxExpiry: 30 * 24 * time.Hour, ReceiveMaximum: 32767, MaxInflight: 1024, MaxInflightQoS2: 20, TopicAliases: 32,
 			MaxSubscriptions: 10_000, MaxPersistent: 1_000_000,
 		},
 		Quotas: Quotas{

@@ -91,8 +91,8 @@ func TestEachBrokerIsReportedOnce(t *testing.T) {
 		"broker a has slaveTimeout=3000: each write can take 3s while a slave is lost",
 		"broker b at UNSYNCED: TIME, RocketMQ V5_4_0",
 		"broker b has flushDiskType=ASYNC_FLUSH: a power loss can lose acknowledged messages",
-		"sessions can outlive their messages on broker a: fileReservedTime=1 hours, but sessions expire after 168 hours",
-		"sessions can outlive their messages on broker b: fileReservedTime=2 hours, but sessions expire after 168 hours",
+		"sessions can outlive their messages on broker a: fileReservedTime=1 hours, but sessions expire after 720 hours",
+		"sessions can outlive their messages on broker b: fileReservedTime=2 hours, but sessions expire after 720 hours",
 		"broker a rejects all pulls of group G",
 		"broker a has coldDataFlowControlEnable=true: group G reads old messages slowly",
 		"name server SECOND: TIME, 2 brokers")

@@ -121,8 +121,8 @@ func run(ctx context.Context, o options) error {
 	defer func() { warnOf(os.RemoveAll(dir)) }()
 
 	fmt.Println("[3/4] Starting RocketMQ's name server and broker.")
-	// The nodes warn if RocketMQ keeps messages for less than the 168 hours that a session lasts.
-	conf := map[string]string{"fileReservedTime": "168"}
+	// The nodes warn if RocketMQ keeps messages for less than the 720 hours that a session lasts.
+	conf := map[string]string{"fileReservedTime": "720"}
 	rocketmq, err := rocketmqtest.LaunchContext(ctx, rocketmqtest.Options{Dir: dir, BrokerConf: conf})
 	if err != nil {
 		return err

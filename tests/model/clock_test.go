@@ -155,8 +155,8 @@ func (b *broker) auditTimes() {
 		for _, field := range jsonTime.FindAllStringSubmatch(string(body), -1) {
 			t, err := time.Parse(time.RFC3339, field[2])
 			b.w.must("parse a time", err)
-			// A replay begins before the run, and a session expires up to a week after it.
-			if off := t.Sub(b.clock.now()); off < -day || off > 8*day {
+			// A replay begins before the run, and a session expires up to 30 days after it.
+			if off := t.Sub(b.clock.now()); off < -day || off > 31*day {
 				b.w.abort("wrong time in the API", "%s has %s, and the clock shows %v", path, field[0], b.clock.now())
 			}
 		}

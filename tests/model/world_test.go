@@ -162,7 +162,7 @@ func (w *world) addClient(s step) {
 	if d.version == mqtt.V5 {
 		d.window, d.maxPacket, d.noLocal = s.number("window"), s.number("maxPacket"), s.has("noLocal")
 	} else if d.expiry > 0 {
-		d.expiry = 7 * 24 * time.Hour // maxSessionExpiry
+		d.expiry = 30 * day // maxSessionExpiry
 	}
 	c := &client{device: d, w: w, node: w.broker(s).nodes[0], stalled: never, neverReturns: s.has("lost")}
 	w.devices, w.clients = append(w.devices, d), append(w.clients, c)
