@@ -281,11 +281,11 @@ func (n *Node) sessionOptions() session.Options {
 		o.EventWills, o.Directory = n.events, n.store
 	}
 	if n.embedded != nil {
-		o.DiskSpeed = n.embedded.DiskSpeed
+		o.DiskSpeed, o.DisconnectLag = n.embedded.DiskSpeed, 50*time.Millisecond
 		o.Now, o.Clock = n.embedded.Now, n.clock()
 	}
 	if n.rocketmq != nil {
-		o.Now = n.steady.Now
+		o.Now, o.DisconnectLag = n.steady.Now, 500*time.Millisecond
 		o.AllSupport = n.rocketmq.SessionLog().AllSupport
 		proxies := n.rocketmq.Java() // clients can move between this node and Java proxies
 		o.Missed, o.Unacknowledged, o.SavePositions = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets

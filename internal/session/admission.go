@@ -68,6 +68,7 @@ func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	c.mu.Lock()
 	c.connackState = connackPending
 	c.mu.Unlock()
+	c.awaitOtherUser()
 	if needsStore(p) {
 		if c.m.diskSpeed() == store.DiskStalled {
 			return c.m.storeTimedOut()

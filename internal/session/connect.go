@@ -172,7 +172,11 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 
-	if fault := c.m.claim(c); fault != nil {
+	fault := c.m.claimOver(c, func(former *Client) *mqtt.Error {
+		takesOver = true
+		return c.checkHeirOf(p, former)
+	})
+	if fault != nil {
 		return fault
 	}
 	c.mu.Lock()
@@ -185,7 +189,12 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
-	return c.openSession(p, takesOver)
+
+	for checks := 1; ; checks++ {
+		if fault := c.openSession(p, takesOver); checks == maxStoredSessionChecks || !c.isOutdated(fault) {
+			return fault
+		}
+	}
 }
 
 // openSession is the part of beginSession in which the client holds its ID on this node. tookOver
@@ -240,6 +249,7 @@ func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 	if c.accept(p, old, w) {
 		c.emitConnected(p.CleanStart, old != nil, connectedAt)
 		c.countFlapping()
+		c.reserveOwnName()
 	} else {
 		c.discardEventWill()
 	}
@@ -248,7 +258,7 @@ func (c *Client) openSession(p *mqtt.Connect, tookOver bool) *mqtt.Error {
 }
 
 // findPredecessor returns the connection that c would take over, or nil. It ignores a connection of
-// another user, because claim refuses to take that over.
+// another user, which is left to checkHeirOf.
 func (c *Client) findPredecessor() *Client {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
@@ -284,6 +294,9 @@ func (c *Client) checkBeforeTakeover(p *mqtt.Connect, other *Client) *mqtt.Error
 // loaded for the checks, and old is the session that is being resumed, if any. A non-nil result
 // refuses the CONNECT.
 func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
+	if fault := c.markHolder(old); fault != nil {
+		return fault
+	}
 	// another node may have changed the subscriptions
 	if fault := c.authz.authorizeStored(old); fault != nil {
 		return fault

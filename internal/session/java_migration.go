@@ -31,7 +31,9 @@ func (c *Client) mayMigrate(old *store.Session) bool {
 	case old == nil:
 		return true
 	}
-	subscribed := slices.ContainsFunc(old.Subscriptions, func(s store.Subscription) bool { return s.Filter != store.P2P })
+	subscribed := slices.ContainsFunc(old.Subscriptions, func(s store.Subscription) bool {
+		return s.Filter != store.P2P && s.Kind() != store.KindOwner
+	})
 	return !subscribed && c.m.now()-old.Created < migrateWithin.Milliseconds()
 }
 

@@ -32,7 +32,7 @@ const (
 )
 
 // holding tracks the resources that a connection has acquired during CONNECT and that Client.Closed
-// has to release. Each level includes the levels before it. Only the reader goroutine raises the
+// has to release. Each level includes the levels before it. Only the reader goroutine changes the
 // level.
 type holding int32
 

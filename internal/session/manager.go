@@ -26,6 +26,7 @@ type Manager struct {
 	consumers      consumers
 	eventWills     *eventWills
 	withdrawn      withdrawnWills
+	usedNames      usedNames
 	disconnected   atomic.Bool   // a shutdown has reached its last clients
 	reauthorizeNow chan struct{} // see ReauthorizeNow
 

@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -16,48 +17,50 @@ import (
 // maxStoredSessionChecks limits how often one CONNECT finds that the stored session has changed.
 const maxStoredSessionChecks = 3
 
-// checkStoredSession runs the checks that are possible before this node owns the session. early is
-// the currently stored session, which another node may still be changing.
+// checkStoredSession runs the checks that are possible before this node owns the session, and
+// inherits or deletes another user's. early is the client's currently stored session, which another
+// node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
-	// If the store refuses to adopt or replace the session, this node has read the reason by then.
-	for range maxStoredSessionChecks {
-		early, fault = c.checkStoredSessionOnce(p)
-		if fault == nil || !errors.Is(fault.Cause(), store.ErrTakenOver) {
-			break
-		}
-	}
-	return early, fault
-}
-
-func (c *Client) checkStoredSessionOnce(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
 	if c.hasGivenUp() { // its CONNECT must not replace a session that has begun since
 		return nil, c.m.gaveUp()
 	}
 	early, err := c.m.opts.Store.Load(c.id)
+	current := early
+	if early == nil && err == nil {
+		current, err = c.findOtherUser()
+	}
 	if err != nil {
 		return nil, c.connackFault(err)
 	}
-	if fault := c.checkID(p, early); fault != nil {
-		return nil, fault
-	}
 
-	if early != nil && c.mayAdopt(early) {
-		early, err = c.adoptSession(early)
-		if err != nil {
-			return nil, c.connackFault(err)
-		}
+	isHeir, fault := c.checkID(p, current)
+	if fault == nil {
+		fault = c.checkSession(p, early)
 	}
-
-	if fault := c.checkSession(p, early); fault != nil {
+	switch {
+	case fault != nil:
 		return nil, fault
-	}
+	case isHeir && !p.CleanStart:
+		return c.inherit(p, current)
 	// An expired session is not removed here, because connect replaces it later. Removing it would
 	// make its will due, even though the client may have reconnected in time to cancel the will.
-	if early != nil && early.Principal != c.principal && !c.m.isExpired(early) {
-		return nil, c.replaceOtherUsersSession(early)
+	case isHeir, early != nil && !c.owns(early) && !c.m.isExpired(early):
+		return nil, c.replaceOtherUsersSession(current, isHeir)
 	}
 	return early, nil
 }
+
+// isOutdated reports whether a CONNECT has failed only because this node had not read of a change
+// of the session. The node has read it by the time that the store refuses, so it can decide again.
+func (c *Client) isOutdated(fault *mqtt.Error) bool {
+	if fault == nil || c.holding() != holdsClientID || c.hasEnded() {
+		return false
+	}
+	return errors.Is(fault.Cause(), store.ErrPrincipal) || errors.Is(fault.Cause(), errSessionChanged)
+}
+
+// errSessionChanged is a store.ErrTakenOver for a change in another user's name.
+var errSessionChanged = fmt.Errorf("the session has changed: %w", store.ErrTakenOver)
 
 // checkSession runs the checks that depend on the stored session, which may be nil. It changes
 // nothing in the store.
@@ -68,25 +71,35 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if fault := c.checkSessionLimit(p, stored); fault != nil {
 		return fault
 	}
-	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.isExpired(stored)) {
+	if stored != nil && (p.CleanStart || !c.owns(stored) || c.m.isExpired(stored)) {
 		stored = nil
 	}
 	return c.authz.authorizeStored(stored)
 }
 
-// replaceOtherUsersSession deletes the session that a different user left under this client ID.
-// This happens when authentication is turned on or off, or a user is renamed. It refuses the
-// CONNECT instead if the other user is still connected, or if an anonymous client would replace a
-// user's session while authentication is on.
-func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
-	if old.ConnectedElsewhere || (c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing) {
+// replaceOtherUsersSession deletes the session that a different user, or a former holder of the
+// client's user name, has left under this client ID. Only an heir may end that user's connection,
+// and an anonymous client may not replace a user's session while authentication is on.
+func (c *Client) replaceOtherUsersSession(old *store.Session, isHeir bool) *mqtt.Error {
+	// A former holder is about to be disconnected, so the client only has to try again.
+	isInUse := old.ConnectedElsewhere && old.Principal != c.principal
+	lacksUser := c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing
+	if !isHeir && (isInUse || lacksUser) {
 		return otherUsersIDFault(old.Principal, ownerHint)
 	}
-	revision, err := c.m.offlineRevision(old)
+
+	var revision uint64
+	var err error
+	if !isInUse {
+		revision, err = c.m.offlineRevision(old)
+	}
 	if err == nil {
 		err = c.deleteOtherUsersSession(old, revision)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, store.ErrOvertaken), errors.Is(err, store.ErrTakenOver) && !isInUse:
+		return c.connackFault(errSessionChanged)
+	case err != nil:
 		return c.connackFault(err)
 	}
 	return nil
@@ -103,7 +116,7 @@ func (e *env) offlineRevision(s *store.Session) (uint64, error) {
 
 	// The revision may be newer than s.
 	current, err := e.opts.Store.Load(s.Client)
-	if err == nil && (current == nil || current.Principal != s.Principal || current.ConnectedElsewhere) {
+	if err == nil && (current == nil || current.Principal != s.Principal || current.Created != s.Created || current.ConnectedElsewhere) {
 		err = store.ErrTakenOver
 	}
 	return revision, err
@@ -111,14 +124,22 @@ func (e *env) offlineRevision(s *store.Session) (uint64, error) {
 
 // deleteOtherUsersSession deletes a session if it has the given store.Change.Revision.
 func (c *Client) deleteOtherUsersSession(old *store.Session, revision uint64) error {
-	// The change uses the previous owner's principal, so that nodes of every version accept it.
-	if _, err := c.m.opts.Store.Connect(&store.Change{
-		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true, Revision: revision,
-	}); err != nil {
+	// The change uses the previous owner's principal, so that nodes of every version accept it. An
+	// heir that ends an open connection has no revision, but must not end a later one.
+	yields := revision == 0 && c.principal != store.ConsumerPrincipal
+	err := c.replaceSession(old, func() error {
+		_, err := c.m.opts.Store.Connect(&store.Change{
+			Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true, Revision: revision, Yields: yields,
+		})
+		return err
+	})
+	if err != nil {
 		return err
 	}
+
+	// Until the client connects, a will still has the name and the permissions of its own user.
+	_ = c.publishEarlierWills() // prepareSession tries again
 	c.m.opts.Store.Gone(c.id)
-	c.m.groups.Forget(old)
 	c.m.log.Info("deleted another user's session with the same client ID", "client", c.id, "user", c.principal,
 		"owner", old.Principal, "address", c.peer.Addr)
 	return nil
@@ -137,10 +158,10 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 			Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: expiry, Clean: p.CleanStart, Will: will,
 			WaitUntil: c.waitUntil, Yields: true,
 		}
-		old, err = c.m.opts.Store.Connect(request)
+		old, err = c.m.connectOver(early, request)
 		// If the client has given up on this node, the other connection is its next attempt.
 		for errors.Is(err, store.ErrOvertaken) && !c.hasGivenUp() && c.connectTime().Left > 0 {
-			old, err = c.m.opts.Store.Connect(request)
+			old, err = c.m.connectOver(early, request)
 		}
 		if err != nil {
 			return nil, err

@@ -4,9 +4,7 @@ package session
 // owner_users.go collects its facts. The rule only adds refusals, so a CONNECT that it allows is
 // handled in the same way as without the option.
 
-// protection says whether a user keeps its client IDs. Only stored users and those of a password
-// file do, unless they are banned. The broker cannot tell whether any other user still exists, so
-// such a user's sessions could block their IDs forever.
+// protection says whether another user keeps a client ID.
 type protection byte
 
 const (
@@ -17,13 +15,14 @@ const (
 
 // idRequest describes a user's attempt to connect with a client ID.
 type idRequest struct {
-	isBound   bool // bindClientId or clientid= gives the ID to this user
-	resumes   bool // the CONNECT continues this user's own session
-	isOwnName bool // the ID is this user's name
+	// isGiven means that the operator has given the ID to this user, with a binding or as the name
+	// of a stored user or one of a password file.
+	isGiven  bool
+	resumes  bool // the CONNECT continues this user's own session
+	inherits bool // this user is the heir of the ID's owner; see owner_heir.go
 
-	namesake     protection // of the user whose name is the ID
-	owner        protection // of another user who has a session with the ID
-	ownerIsBound bool       // bindClientId or clientid= gives the ID to that owner
+	namesake protection // of another user who has connected with the ID as its name
+	owner    protection // of another user who has a session with the ID
 }
 
 // idDecision is the answer to an idRequest.
@@ -36,18 +35,19 @@ const (
 	idNeedsUserList            // only a current list of users can decide
 )
 
-// decide applies the claims to a client ID in the order of their strength: the configuration, a
-// user's name, and an existing session.
+// decide applies the claims to a client ID, strongest first.
 func (r idRequest) decide() idDecision {
-	nameWins := r.isOwnName && r.namesake == protected && !r.ownerIsBound
+	if r.inherits {
+		r.owner = unprotected
+	}
 	switch {
-	case r.isBound, r.resumes, nameWins:
+	case r.isGiven, r.resumes:
 		return idAllowed
-	case r.namesake == protected && !r.isOwnName:
+	case r.namesake == protected:
 		return idOfNamesake
 	case r.owner == protected:
 		return idOfOwner
-	case r.owner == maybeProtected, r.namesake == maybeProtected && !r.isOwnName:
+	case r.owner == maybeProtected, r.namesake == maybeProtected:
 		return idNeedsUserList
 	}
 	return idAllowed

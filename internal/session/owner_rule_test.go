@@ -26,17 +26,14 @@ func TestIDRule(t *testing.T) {
 		{"another's name", idRequest{namesake: protected}, idOfNamesake},
 		{"another's name and session", idRequest{namesake: protected, owner: protected}, idOfNamesake},
 		{"resuming under another's name", idRequest{resumes: true, namesake: protected}, idAllowed},
-		{"a name beats a session", idRequest{isOwnName: true, namesake: protected, owner: protected}, idAllowed},
-		{"a token's name does not", idRequest{isOwnName: true, owner: protected}, idOfOwner},
-		{"a bound session beats a name", idRequest{isOwnName: true, namesake: protected, owner: protected, ownerIsBound: true}, idOfOwner},
-		{"unless its owner is banned", idRequest{isOwnName: true, namesake: protected, ownerIsBound: true}, idAllowed},
-		{"a binding beats all", idRequest{isBound: true, namesake: protected, owner: protected, ownerIsBound: true}, idAllowed},
+		{"a given ID beats all", idRequest{isGiven: true, namesake: protected, owner: protected}, idAllowed},
+		{"an heir", idRequest{inherits: true, owner: protected}, idAllowed},
+		{"an heir under another's name", idRequest{inherits: true, namesake: protected}, idOfNamesake},
 		{"an unknown owner", idRequest{owner: maybeProtected}, idNeedsUserList},
 		{"an unknown name", idRequest{namesake: maybeProtected}, idNeedsUserList},
 		{"a known owner needs no list", idRequest{namesake: maybeProtected, owner: protected}, idOfOwner},
 		{"resuming needs no list", idRequest{resumes: true, namesake: maybeProtected}, idAllowed},
-		{"an unused own name needs no list", idRequest{isOwnName: true, namesake: maybeProtected}, idAllowed},
-		{"a known own name needs no list", idRequest{isOwnName: true, namesake: protected, owner: maybeProtected}, idAllowed},
+		{"an heir needs no list", idRequest{inherits: true, owner: maybeProtected}, idAllowed},
 	} {
 		if got := tt.request.decide(); got != tt.want {
 			t.Errorf("%s: got decision %d, want %d", tt.name, got, tt.want)
@@ -46,7 +43,7 @@ func TestIDRule(t *testing.T) {
 
 // isolateIDs turns the rule on, with the given stored users. Any name can still log in.
 func (b *broker) isolateIDs(names ...string) *users.List {
-	list, err := users.Open(users.Options{})
+	list, err := users.Open(users.Options{Now: b.clock.now})
 	testutil.Must(b.t, err)
 	b.enroll(list, names...)
 	b.m.opts.IsolateUsers, b.m.opts.Users = true, list
@@ -62,6 +59,11 @@ func (b *broker) enroll(list *users.List, names ...string) {
 	}
 }
 
+func (b *broker) deleteUser(list *users.List, name string) {
+	_, err := list.Delete(b.t.Context(), []string{name})
+	testutil.Must(b.t, err)
+}
+
 // visit connects and disconnects, and reports whether a session was resumed.
 func (b *broker) visit(id, user string, want mqtt.ReasonCode, change ...func(*mqtt.Connect)) bool {
 	b.t.Helper()
@@ -69,7 +71,7 @@ func (b *broker) visit(id, user string, want mqtt.ReasonCode, change ...func(*mq
 	if ack.Code != want {
 		b.t.Fatalf("%q with the ID %q got %v, want %v", user, id, ack.Code, want)
 	}
-	if want != mqtt.Success && cl.c.holding() != holdsNothing {
+	if want == mqtt.NotAuthorized && cl.c.holding() != holdsNothing {
 		b.t.Errorf("the refused CONNECT of %q has claimed the ID %q", user, id)
 	}
 	cl.gone()
@@ -90,10 +92,10 @@ func TestIDOfUnprotectedSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		b.isolateIDs("app", "pump")
-		for i, owner := range []string{"", "token", store.Importing, store.AnyUser} {
+		for i, owner := range []string{"", "removed", store.Importing, store.AnyUser} {
 			id := strconv.Itoa(i)
 			b.storeSession(id, owner)
-			if adopted := b.visit(id, "pump", mqtt.Success, keep); adopted != (owner == store.AnyUser) {
+			if adopted := b.visit(id, "pump", mqtt.Success, keep); adopted != (owner == "" || owner == store.AnyUser) {
 				t.Errorf("the session of %q was adopted: %t", owner, adopted)
 			}
 			b.visit(id, "app", mqtt.NotAuthorized)
@@ -112,26 +114,29 @@ func TestIDOfUnprotectedSessions(t *testing.T) {
 func TestIDThatBecomesAName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
-		list := b.isolateIDs("pump")
-		b.storeSession("valve", store.AnyUser)
-		squatter, _ := b.connect(mqtt.V5, "meter", as("pump"), keep)
-		b.enroll(list, "meter", "valve")
+		b.isolateIDs("fleet", "meter")
+		b.visit("other", "meter", mqtt.Success)
+		b.visit("meter", "fleet", mqtt.Success)
+		b.visit("meter", "", mqtt.Success)
 
-		b.visit("meter", "pump", mqtt.NotAuthorized)
-		b.visit("meter", "meter", mqtt.NotAuthorized)
-		squatter.nothing()
-		squatter.gone()
-		if !b.visit("meter", "pump", mqtt.Success, keep) {
-			t.Error("the earlier session was not resumed")
-		}
 		b.visit("meter", "meter", mqtt.Success)
-		b.visit("meter", "pump", mqtt.NotAuthorized, keep)
+		b.clock.move(1000 * time.Hour)
+		b.ticks(2)
+		b.crash()
+		b.isolateIDs("fleet", "meter")
+		b.visit("meter", "fleet", mqtt.NotAuthorized, keep)
 		b.visit("meter", "", mqtt.NotAuthorized)
-
-		b.visit("valve", "pump", mqtt.NotAuthorized, keep)
-		if !b.visit("valve", "valve", mqtt.Success, keep) {
-			t.Error("the user did not adopt the imported session under its name")
+		if n := b.store.CountSessions(); n != 0 {
+			t.Errorf("%d sessions are counted", n)
 		}
+
+		// A new holder of the name starts over.
+		list := b.m.opts.Users
+		b.deleteUser(list, "meter")
+		b.enroll(list, "meter")
+		b.visit("meter", "fleet", mqtt.Success)
+		b.visit("meter", "meter", mqtt.Success)
+		b.visit("meter", "fleet", mqtt.NotAuthorized)
 	})
 }
 
@@ -181,7 +186,7 @@ func TestIDWithoutCurrentUsers(t *testing.T) {
 		list.Join(others)
 
 		b.visit("backend", "pump", mqtt.ServerUnavailable)
-		b.visit("unused", "pump", mqtt.ServerUnavailable)
+		b.visit("unused", "pump", mqtt.Success)
 		b.visit("pump", "pump", mqtt.Success)
 		b.visit("", "pump", mqtt.Success)
 

@@ -28,6 +28,7 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if err := in.joinBatch(p); err != nil {
 		return err
 	}
+	in.releaseInherited(p)
 	if err := in.throttle(len(body)); err != nil {
 		return err
 	}

@@ -43,6 +43,8 @@ type receiverExtra struct {
 	isSkipping bool // the reader is inside a skipped PUBLISH
 	hasSkipped bool // closeAfterSkipLocked has been called
 
+	inherited inflight.IDSet // see receiver_inherited.go
+
 	validation validation
 }
 
@@ -109,6 +111,9 @@ func (in *receiver) wake() {
 // pubrel handles PUBREL. For a persistent session, the release of the packet ID is made durable
 // before PUBCOMP is sent.
 func (in *receiver) pubrel(id uint16) error {
+	if in.takeInherited(id) {
+		in.unmarkInherited(id)
+	}
 	intents, ok := in.env.opts.Store.(store.Intents)
 	durably, err := in.release(id, ok && intents.HasOpenIntent(in.id, id))
 	if err != nil || !durably {

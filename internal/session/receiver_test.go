@@ -13,6 +13,8 @@ import (
 // intentStore makes the embedded store report its intents, as the store on RocketMQ does.
 type intentStore struct{ store.Store }
 
+func (intentStore) IntentIDs(string) []uint16 { return nil }
+
 func (s intentStore) HasOpenIntent(client string, id uint16) bool {
 	stored, _ := s.Load(client)
 	return slices.ContainsFunc(stored.Pending, func(r store.Intent) bool { return r.PacketID == id })

@@ -69,6 +69,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 	for _, id := range old.Received {
 		c.in.resumeLocked(id)
 	}
+	c.in.inheritLocked(old.InheritedIDs())
 	c.recountMemoryLocked()
 	for _, s := range c.subs.all {
 		if s.share == "" {

@@ -47,7 +47,15 @@ func (c *Client) takeOverLocked(reason string) {
 
 // claim makes c the only owner of its client ID on this node, and ends any previous connection with
 // that ID [MQTT-3.1.4-3]. A non-nil result refuses the CONNECT.
-func (m *Manager) claim(c *Client) *mqtt.Error {
+func (m *Manager) claim(c *Client) *mqtt.Error { return m.claimOver(c, connectedUserFault) }
+
+// connectedUserFault refuses the client ID of another user's connection.
+func connectedUserFault(other *Client) *mqtt.Error {
+	return otherUsersIDFault(other.principal, ownerHint, "other", other.peer.Addr)
+}
+
+// claimOver is like claim, but also ends another user's connection if mayReplace returns nil.
+func (m *Manager) claimOver(c *Client, mayReplace func(other *Client) *mqtt.Error) *mqtt.Error {
 	deadline := time.NewTimer(c.connectTime().Left)
 	defer deadline.Stop()
 
@@ -58,16 +66,20 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 			return fault
 		}
 
-		// Only the same user may end a connection. Another user's CONNECT may still fail and free
-		// the ID. Nothing signals that it has succeeded instead, so that takes polling.
+		// Another user's CONNECT may still fail and free the ID. Nothing signals that it has
+		// succeeded instead, so that takes polling.
 		recheck := time.Minute
 		switch {
 		case old.principal == c.principal:
 			if old.supersede() {
 				m.noteTakeover(c, old.peer.Addr)
 			}
+		case old.hasEnded(): // only its end has yet to be stored
 		case old.holding() >= holdsOwnership:
-			return otherUsersIDFault(old.principal, ownerHint, "other", old.peer.Addr)
+			if fault := mayReplace(old); fault != nil {
+				return fault
+			}
+			old.supersede()
 		default:
 			recheck = 10 * time.Millisecond
 		}

@@ -22,7 +22,7 @@ const (
 	KindBridge              // the local end of an outgoing bridge
 	KindWebhook             // a webhook
 	KindProgram             // a subscription of the program that embeds the broker
-	KindEvent               // its will is a disconnect event that is stored in advance
+	KindEvent               // its will is a disconnect event that is stored in advance; also NameKey
 	KindDelayed             // its will is a delayed message; see Delayed.NewKey
 )
 
@@ -90,7 +90,7 @@ func ConsumerLabel(name string) string {
 	return "bridge " + name
 }
 
-// IsHidden reports whether such a session only holds a will, and is not shown to operators.
+// IsHidden reports whether such a session belongs to no client, and is not shown to operators.
 func (k SessionKind) IsHidden() bool { return k == KindEvent || k == KindDelayed }
 
 // Kind is like KindOf, but allows for a client that uses a consumer's ID on a node without bridges.
@@ -130,6 +130,7 @@ const (
 	factPrefix  = ReservedLevel + "/bridge/"
 	voidPrefix  = ReservedLevel + "/rewind/"
 	endedPrefix = ReservedLevel + "/ended/"
+	ownerPrefix = ReservedLevel + "/owner/"
 )
 
 // IsReservedTopic reports whether a message was stored without being published. It is a carrier of
@@ -146,6 +147,7 @@ const (
 	KindFact                             // see Fact
 	KindVoid                             // see VoidSent2
 	KindEnded                            // see EndedFilter
+	KindOwner                            // see HolderMark and InheritedID
 )
 
 // Kind returns what s stands for.
@@ -159,6 +161,8 @@ func (s *Subscription) Kind() SubscriptionKind {
 		return KindVoid
 	case strings.HasPrefix(s.Filter, endedPrefix):
 		return KindEnded
+	case strings.HasPrefix(s.Filter, ownerPrefix):
+		return KindOwner
 	}
 	return KindImported
 }

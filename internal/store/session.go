@@ -224,6 +224,8 @@ type Intents interface {
 	// HasOpenIntent reports whether a client of this node has an intent without a result, whose
 	// message is not being sent. A PUBREL for it needs a Release change. It does not block.
 	HasOpenIntent(client string, packetID uint16) bool
+	// IntentIDs returns the packet IDs of all intents of a client of this node. It does not block.
+	IntentIDs(client string) []uint16
 }
 
 // Inflight is a message that was sent to a client and is not yet fully acknowledged.

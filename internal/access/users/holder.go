@@ -52,3 +52,27 @@ func (l *List) HeldSince(name string) (ms int64, ok bool) {
 	}
 	return l.opts.Clock.FromWall(time.UnixMilli(since)), true
 }
+
+// Deletion describes the latest deletion of a name.
+type Deletion struct {
+	// Version increases with each deletion. It is 0 if the name has never been deleted.
+	Version int64
+	// IsCurrent means that the name has not been created again since.
+	IsCurrent bool
+	// Recreated is the store time at which the name was created again, in Unix milliseconds. It is 0
+	// if that is unknown, as it is after an import, or if version 0.8 has done it.
+	Recreated int64
+}
+
+// LastDeletion returns the latest deletion of a name. l may be nil.
+func (l *List) LastDeletion(name string) Deletion {
+	if l == nil {
+		return Deletion{}
+	}
+	f := l.Get(name).fields()
+	d := Deletion{Version: f.revoked, IsCurrent: f.revoked != 0 && f.hash == "", Recreated: f.recreated.wall}
+	if l.opts.Clock != nil {
+		d.Recreated = f.recreated.store
+	}
+	return d
+}

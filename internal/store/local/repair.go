@@ -238,7 +238,8 @@ func removeEmptiedSessions(w sessionWriter, db *pebble.DB, r *repairState) error
 	defer snap.Close() //nolint:errcheck // read-only
 	loss := view.Loss{ChangesFrom: r.ChangesFrom}
 	err := view.EachSession(snap, func(sess *store.Session) error {
-		if len(sess.Subscriptions) > 0 || sess.Expiry == 0 || store.KindOf(sess.Client) == store.KindEvent {
+		hasSubscriptions := slices.ContainsFunc(sess.Subscriptions, func(s store.Subscription) bool { return s.Kind() != store.KindOwner })
+		if hasSubscriptions || sess.Expiry == 0 || store.KindOf(sess.Client) == store.KindEvent {
 			return nil
 		}
 		changed, err := loss.MayHaveChanged(snap, sess)

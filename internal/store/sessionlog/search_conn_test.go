@@ -4,6 +4,7 @@ package sessionlog
 
 import (
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -60,7 +61,12 @@ type searchConn struct {
 	connFacts
 }
 
-func userName(user uint8) string { return [...]string{"alice", "bob"}[user] }
+// heir is the user to which the client ID is bound, so that it inherits from the other two.
+const heir = 2
+
+func userName(user uint8) string { return [...]string{"alice", "bob", heir: "heir"}[user] }
+
+func userOf(initial rune) uint8 { return uint8(strings.IndexRune("abh", initial)) }
 
 // isOpen reports whether the client believes that it is connected.
 func (c *searchConn) isOpen() bool { return c.accepted && !c.left && !c.isClosed }
@@ -81,7 +87,7 @@ func (c *searchConn) serve(m *session.Manager) {
 		p.HasWill, p.Will = true, mqtt.Will{Topic: []byte("status"), Payload: []byte{byte(c.number)}, QoS: 1}
 	}
 
-	client := m.Accept(c, session.Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: "tcp"})
+	client := m.Accept(c, session.Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: userName(c.user)})
 	handle := func(packet []byte) bool {
 		h, n, _ := mqtt.ParseHeader(packet) // the codec has just produced it
 		return client.Packet(h, packet[n:])

@@ -57,7 +57,7 @@ func newSearchCluster(t *testing.T) *searchCluster {
 func (sc *searchCluster) newClientID() string {
 	for {
 		sc.clients++
-		if id := "c" + strconv.Itoa(sc.clients); QueueOf(id, worldQueues) == searchQueue {
+		if id := userName(heir) + ":" + strconv.Itoa(sc.clients); QueueOf(id, worldQueues) == searchQueue {
 			return id
 		}
 	}
@@ -147,6 +147,7 @@ func (sc *searchCluster) startSessions(name int, process *node) *searchNode {
 	n.manager, err = session.New(session.Options{
 		Store: n, Router: router.New(), Auth: anyUser{}, Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return sc.now },
 		Capabilities: session.Capabilities{Will: true}, Limits: session.Limits{ProgressInterval: store.MaxWillPoll, Readers: 1},
+		Listeners: map[string]*session.Listener{userName(heir): {Binding: auth.BindPrefix}},
 	})
 	check(sc.t, err)
 	return n
@@ -219,6 +220,14 @@ func (n *searchNode) Load(client string) (*store.Session, error) {
 	s, err := n.c.Load(client)
 	n.noteAnswer(s, err)
 	return s, err
+}
+
+func (n *searchNode) ConnectedAs(client string) (principal string, connected bool, err error) {
+	principal, connected, err = n.c.ConnectedAs(client)
+	if connected && n.cluster.run.users&(1<<heir) != 0 { // only an heir acts on it
+		n.answers = append(n.answers, principal...)
+	}
+	return principal, connected, err
 }
 
 func (n *searchNode) noteAnswer(s *store.Session, err error) {

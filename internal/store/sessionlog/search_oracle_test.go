@@ -36,6 +36,7 @@ type runFacts struct {
 	events    uint32 // a bit for each searchAction that was an event
 	users     uint8  // a bit for each user that has connected
 	mayDelete [2]bool
+	isUsed    bool // a client has been accepted for the stored session
 	// cleanStart is a connection that must leave no persistent session of its user, or nil.
 	cleanStart *searchConn
 }
@@ -89,7 +90,7 @@ func (r *searchRun) hasReturned(c *searchConn) bool {
 
 // mayWithdrawWillOf is also true for another user who replaces the session, as a renamed one does.
 func (c *searchConn) mayWithdrawWillOf(other *searchConn) bool {
-	return c.user == other.user || other.kind.isPersistent()
+	return c.user == other.user || c.user == heir || other.kind.isPersistent()
 }
 
 // noteConnect is called before c sends CONNECT.
@@ -105,8 +106,10 @@ func (r *searchRun) noteConnect(c *searchConn) {
 			c.older = append(c.older, other)
 		}
 		other.willOptional = other.willOptional || (r.crashed != nil && other.node == r.crashed.name && c.mayWithdrawWillOf(other))
-		if other.user == c.user {
+		if other.user == c.user || c.user == heir {
 			other.mayBeEnded = true
+		}
+		if other.user == c.user || other.user == heir {
 			c.mayLose = c.mayLose || r.mayOvertake(other, c)
 			c.mayBeEnded = c.mayBeEnded || !isOlder || c.mayLose
 		}
@@ -159,6 +162,9 @@ func (r *searchRun) noteTaken(n *searchNode) {
 
 func (r *searchRun) noteConnack(c *searchConn, ack *mqtt.Connack) {
 	r.note("connection %d gets CONNACK: %v, Session Present %v", c.number, ack.Code, ack.SessionPresent)
+	if c.user == heir && ack.Code == mqtt.NotAuthorized {
+		r.fail("the heir is refused for good")
+	}
 	if !c.accepted {
 		return
 	}
@@ -166,6 +172,7 @@ func (r *searchRun) noteConnack(c *searchConn, ack *mqtt.Connack) {
 	c.supersedes = !c.mayLose
 	if c.kind.isPersistent() {
 		r.mayDelete = [2]bool{r.deleting[0], r.deleting[1]}
+		r.isUsed = r.isUsed || (r.stored.session != nil && r.stored.head.owner == r.nodes[c.node].c.nodeID(searchQueue))
 	} else if !slices.ContainsFunc(r.conns, func(o *searchConn) bool { return o.kind.isPersistent() && !slices.Contains(c.older, o) }) {
 		r.cleanStart = c
 	}
@@ -238,6 +245,7 @@ func (r *searchRun) observe(writer *searchNode) {
 	if !r.mayDeleteSession(writer.name, before) {
 		r.fail("a persistent session is deleted without a rule that allows it")
 	}
+	r.isUsed = false
 }
 
 // mayDeleteSession reports whether the manual lets a node delete the given persistent session.
@@ -253,6 +261,8 @@ func (r *searchRun) mayDeleteSession(node int, s storedState) bool {
 			return false
 		case userName(c.user) == s.session.Principal:
 			return !c.kind.isPersistent() // Clean Start
+		case c.user == heir: // it starts an empty session in order to end a connection without one
+			return !c.kind.isPersistent() || !r.isUsed
 		}
 		return isOffline && !c.accepted // another user takes a free ID
 	})

@@ -271,9 +271,9 @@ func (r *searchRun) hasWills() bool {
 func (r *searchRun) appendStepsOf(steps []searchStep, n *searchNode, bound searchBound) []searchStep {
 	add := func(do searchAction) { steps = append(steps, searchStep{do: do, node: uint8(n.name)}) }
 	if !r.hasWaiter(n) {
-		for user := range bound.users {
+		for _, user := range bound.users {
 			for _, kind := range []connKind(bound.kinds) {
-				steps = append(steps, searchStep{do: doConnect, node: uint8(n.name), user: user, kind: kind})
+				steps = append(steps, searchStep{do: doConnect, node: uint8(n.name), user: userOf(user), kind: kind})
 			}
 		}
 		add(doDelete)

@@ -30,7 +30,7 @@ type stateWriter struct {
 func (r *searchRun) hashState() stateHash {
 	w := &stateWriter{searchRun: r, b: make([]byte, 0, 512)}
 	w.flags(r.delayed[0][0], r.delayed[0][1], r.delayed[1][0], r.delayed[1][1], r.isFenced, r.hasGrace)
-	w.flags(r.deleting[0], r.deleting[1], r.mayDelete[0], r.mayDelete[1])
+	w.flags(r.deleting[0], r.deleting[1], r.mayDelete[0], r.mayDelete[1], r.isUsed && r.users&(1<<heir) != 0)
 	w.number(int(r.events))
 	w.number(int(r.users))
 	w.writeConns()

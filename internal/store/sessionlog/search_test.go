@@ -35,11 +35,11 @@ func (c searchCost) sum() int { return int(c.connections + c.delays + c.events) 
 // searchBound says which cases a search covers.
 type searchBound struct {
 	searchCost
-	users uint8
+	users string // their initials
 	kinds string // the letters of the connKind values
 }
 
-const boundFormat = "connections=%d,users=%d,delays=%d,events=%d,kinds=%s"
+const boundFormat = "connections=%d,users=%s,delays=%d,events=%d,kinds=%s"
 
 func (b searchBound) String() string {
 	return fmt.Sprintf(boundFormat, b.connections, b.users, b.delays, b.events, b.kinds)
@@ -51,23 +51,29 @@ var chosenBound = flag.String("search.bound", "", "run TestOwnershipSearch with 
 func searchBounds(t *testing.T) []searchBound {
 	if *chosenBound != "" {
 		var b searchBound
-		_, err := fmt.Sscanf(*chosenBound, boundFormat, &b.connections, &b.users, &b.delays, &b.events, &b.kinds)
+		spaced := strings.NewReplacer(",", " ") // %s reads up to a space
+		_, err := fmt.Sscanf(spaced.Replace(*chosenBound), spaced.Replace(boundFormat),
+			&b.connections, &b.users, &b.delays, &b.events, &b.kinds)
 		check(t, err)
 		return []searchBound{b}
 	}
 	if !testutil.Long {
 		return []searchBound{
-			{searchCost{connections: 3, delays: 1}, 2, "p"},
-			{searchCost{connections: 2, delays: 1}, 2, "cCp"},
-			{searchCost{connections: 3, delays: 1}, 1, "c"},
-			{searchCost{connections: 2, events: 1}, 2, "cCp"},
+			{searchCost{connections: 3, delays: 1}, "ab", "p"},
+			{searchCost{connections: 2, delays: 1}, "ab", "cCp"},
+			{searchCost{connections: 3, delays: 1}, "a", "c"},
+			{searchCost{connections: 2, events: 1}, "ab", "cCp"},
+			{searchCost{connections: 2, delays: 1}, "ah", "cp"},
+			{searchCost{connections: 2, events: 1}, "ah", "P"},
 		}
 	}
 	return []searchBound{
-		{searchCost{connections: 4, delays: 1}, 2, "cCp"},
-		{searchCost{connections: 3, delays: 1, events: 1}, 2, "cCp"},
-		{searchCost{connections: 3, delays: 2}, 1, "cP"},
-		{searchCost{connections: 4, events: 1}, 2, "cCpP"},
+		{searchCost{connections: 4, delays: 1}, "ab", "cCp"},
+		{searchCost{connections: 3, delays: 1, events: 1}, "ab", "cCp"},
+		{searchCost{connections: 3, delays: 2}, "a", "cP"},
+		{searchCost{connections: 4, events: 1}, "ab", "cCpP"},
+		{searchCost{connections: 3, delays: 1}, "ah", "cCpP"},
+		{searchCost{connections: 2, delays: 1, events: 1}, "ah", "cCpP"},
 	}
 }
 
@@ -114,9 +120,11 @@ func newSearch(t *testing.T, bound searchBound) *search {
 		t: t, bound: bound, work: make([][]searchBranch, bound.sum()+1),
 		seen: map[stateHash][]searchCost{}, findings: map[string]bool{},
 	}
-	// The nodes are interchangeable, and so are the users.
-	for _, kind := range []connKind(bound.kinds) {
-		s.work[1] = append(s.work[1], searchBranch{step: searchStep{do: doConnect, kind: kind}})
+	// The nodes are interchangeable, and so are alice and bob.
+	for _, user := range strings.ReplaceAll(bound.users, "b", "") {
+		for _, kind := range []connKind(bound.kinds) {
+			s.work[1] = append(s.work[1], searchBranch{step: searchStep{do: doConnect, user: userOf(user), kind: kind}})
+		}
 	}
 	return s
 }

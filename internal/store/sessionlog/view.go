@@ -79,6 +79,12 @@ func (v *localView) Revision(client string) (uint64, error) {
 	return h.revision(), err
 }
 
+// ConnectedAs implements store.Owners.
+func (v *localView) ConnectedAs(client string) (principal string, connected bool, err error) {
+	h, err := v.lookUp(client)
+	return h.principal, h.owner != 0, err
+}
+
 // LoadOffline is like Load, but returns nil if the view shows the client as connected. In that case
 // it is cheaper than Load.
 func (v *localView) LoadOffline(client string) (*store.Session, error) {

@@ -2,6 +2,8 @@ package sessions
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
@@ -126,13 +128,23 @@ func (k *Keeper) HasOpenIntent(client string, id uint16) bool {
 	return r != nil && !r.inFlight && !r.stored
 }
 
+// IntentIDs implements store.Intents.
+func (k *Keeper) IntentIDs(client string) []uint16 {
+	rs := &k.intents
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return slices.Collect(maps.Keys(rs.clients[client]))
+}
+
 var _ store.Intents = (*Keeper)(nil)
 
-// noteRelease records that a client has released a packet ID with PUBREL.
+// noteRelease records that a packet ID is free for another message. Its previous message can still
+// be in flight if the session has changed its user.
 func (rs *intents) noteRelease(client string, id uint16) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.clients[client][id]; r != nil && (r.stored || !r.inFlight) {
+	if r := rs.clients[client][id]; r != nil {
+		r.sessionEnded = r.sessionEnded || (r.inFlight && !r.stored)
 		rs.removeLocked(r)
 	}
 }

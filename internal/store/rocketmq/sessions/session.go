@@ -35,6 +35,13 @@ func (k *Keeper) Load(client string) (*store.Session, error) {
 	return sess, nil
 }
 
+// ConnectedAs implements store.Owners.
+func (k *Keeper) ConnectedAs(client string) (principal string, connected bool, err error) {
+	return k.sessionLog.ConnectedAs(client)
+}
+
+var _ store.Owners = (*Keeper)(nil)
+
 // Connect makes this node the owner of a client ID; see store.Store.
 func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 	if c.Clean {
