@@ -57,10 +57,7 @@ func TestWhoInherits(t *testing.T) {
 			if ack.Code != tt.want || ack.SessionPresent != (tt.topics != nil) {
 				t.Fatalf("got %v, Session Present %t", ack.Code, ack.SessionPresent)
 			}
-			for _, name := range tt.topics {
-				cl.wantPublish(name, "waiting", 1)
-			}
-			cl.nothing()
+			cl.wantTopics(tt.topics...)
 
 			sessions := &b.store.Usage().Sessions
 			if tt.want == mqtt.Success && (sessions.Held(tt.user) != 1 || sessions.Total() != 1) {
