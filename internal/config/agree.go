@@ -28,6 +28,11 @@ func mustAgreeAs(form func(string) string) option {
 // reloadable, and every node that knows it must compare it.
 func mustBeSupported(k *Key) { k.MustAgree, k.needsSupport = true, true }
 
+// defaultChangedIn marks a key that must agree, and whose default changed in the given release. It
+// is not compared with earlier releases, or every rolling upgrade would report a difference that no
+// operator has caused. Those releases compare it too, so it travels under another name.
+func defaultChangedIn(release string) option { return func(k *Key) { k.newDefaultIn = release } }
+
 // KeysNeedingSupport returns the keys that all other nodes must know; see mustBeSupported.
 func (c *Config) KeysNeedingSupport() (names []string) {
 	for _, k := range Keys() {
@@ -96,12 +101,16 @@ func SharedValues(started, reloaded *Config) map[string]string {
 }
 
 func (k *Key) addSharedValue(values map[string]string, c *Config) {
+	name := k.Name
+	if k.newDefaultIn != "" {
+		name += "@" + k.newDefaultIn // see agreement.KeyName
+	}
 	switch {
 	case !k.MustAgree, k.isCompared != nil && !k.isCompared(c):
 	case k.comparedForm != nil:
-		values[k.Name] = k.comparedForm(k.get(c))
+		values[name] = k.comparedForm(k.get(c))
 	default:
-		values[k.Name] = k.value(c)
+		values[name] = k.value(c)
 	}
 }
 

@@ -28,6 +28,7 @@ func differingKeys(a, b map[string]string) string {
 func TestSharedValues(t *testing.T) {
 	for _, c := range []struct{ a, b, want string }{
 		{"", "nodeTimeout=20s|queueFailover=never", "nodeTimeout queueFailover"},
+		{"", "isolateUsers=false|maxSessionExpiry=7d", "isolateUsers@0.9 maxSessionExpiry@0.9"},
 		{"", "queueFailover=10000ms|maxRetainedBytes=1024m|p2p=yes", ""},
 		{"memoryLimit=128MB", "memoryLimit=8GB", "maxPacketSizeInByte"},
 		{"memoryLimit=1GB", "memoryLimit=8GB|mqttPort=1|dataDir=x|localAddress=n|maxConn=5|logLevel=warn|drainTime=1m", ""},

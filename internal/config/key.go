@@ -49,7 +49,8 @@ type Key struct {
 	comparedForm func(string) string
 	isCompared   func(*Config) bool
 
-	needsSupport bool // see mustBeSupported
+	needsSupport bool   // see mustBeSupported
+	newDefaultIn string // see defaultChangedIn
 }
 
 // value returns the key's effective value in c, with secrets masked.

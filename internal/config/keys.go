@@ -134,7 +134,7 @@ func clientKeys() []Key {
 		key(ConnectConf, "maxSessionExpiry", "30d", durations(time.Second, (math.MaxUint32-1)*time.Second, true),
 			func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
 			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0.",
-			mustAgree),
+			mustAgree, defaultChangedIn("0.9")),
 		key(ConnectConf, "serverReceiveMaximum", "32767", ints(1, math.MaxUint16),
 			func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
 			"The Receive Maximum that MQTT 5 clients are told. A client with more unreleased QoS 2 messages is disconnected with 0x93. "+
@@ -169,7 +169,7 @@ func quotaKeys() []Key {
 			"Keeps one user from using up a shared limit, and from deleting another user's session. "+
 				"If several users can log in, each gets at most 80% of a limit. "+
 				"Turn it off for a fleet on one user that needs all of a limit, or for devices whose users change.",
-			mustAgree),
+			mustAgree, defaultChangedIn("0.9")),
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
 			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+

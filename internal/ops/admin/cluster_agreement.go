@@ -187,7 +187,7 @@ func (p *comparer) compare(members []member, grace time.Duration) {
 		}
 	}
 	for _, key := range result.Ended {
-		log.Info("a setting no longer differs between the compared nodes", "key", key, "nodes", someLabels(covered))
+		log.Info("a setting no longer differs between the compared nodes", "key", agreement.KeyName(key), "nodes", someLabels(covered))
 	}
 	p.latest.Store(next)
 }

@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -105,6 +106,26 @@ func TestOlderNodeDiffersOnlyInRequiredKeys(t *testing.T) {
 		c := n.Admin().Cluster().Comparison()
 		if d := c.Differences; !c.Coverage.Complete || len(d) != 1 || d[0].Key != "on" || !strings.Contains(d[0].Summary(), "upgrade") {
 			t.Errorf("got %+v", c)
+		}
+	})
+}
+
+func TestChangedDefaultIsComparedWithinItsRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peerstest.Network
+		start := func(id uint64, key, value string) *admin.Cluster {
+			n := startSharing(t, &network, id, admin.SharedSettings{Settings: agreement.NewSettings(map[string]string{key: value})})
+			time.Sleep(20 * time.Second)
+			return n.Admin().Cluster()
+		}
+		old, upgraded := start(1, "key", "false"), start(2, "key@0.9", "true")
+		if d := slices.Concat(old.Comparison().Differences, upgraded.Comparison().Differences); len(d) > 0 {
+			t.Errorf("the upgrade caused the differences %+v", d)
+		}
+
+		start(3, "key@0.9", "false")
+		if d := upgraded.Comparison().Differences; len(d) != 1 || d[0].Key != "key" {
+			t.Errorf("got %+v", d)
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (c *Comparison) Note() string {
 }
 
 func describeDifference(found agreement.Difference) Difference {
-	d := Difference{Key: found.Key, Since: found.Since, Overdue: found.Overdue}
+	d := Difference{Key: agreement.KeyName(found.Key), Since: found.Since, Overdue: found.Overdue}
 	for _, variant := range found.Variants {
 		v := SettingValue{Value: variant.Value}
 		for _, n := range variant.Nodes {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // maxValueLength is the number of characters from which a value is abbreviated. A list of topics
@@ -51,6 +52,13 @@ func (s Settings) Require(keys []string) Settings {
 	maps.Copy(values, s.Values)
 	s.Values = values
 	return s
+}
+
+// KeyName returns the name that operators know. A key of Values may add @ and a release to it, so
+// that earlier releases do not compare it.
+func KeyName(key string) string {
+	name, _, _ := strings.Cut(key, "@")
+	return name
 }
 
 func digest(b []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(b)) }
