@@ -57,7 +57,6 @@ func (d *doctorCommand) examine(cfg *config.Config, report *config.Report) (text
 	findings := doctor.ExamineSettings(report)
 	findings = append(findings, doctor.Examine(context.Background(), cfg, endpoint.Credentials{User: d.User, Password: d.Password})...)
 	findings = append(findings, doctor.ExamineSecurity(cfg)...)
-	findings = append(findings, doctor.ExamineIsolation(context.Background(), cfg)...)
 	var b strings.Builder
 	for _, f := range findings {
 		if f.Level == doctor.Broken {

@@ -156,7 +156,7 @@ func TestReview(t *testing.T) {
 		},
 		{[]string{"passwordFile=passwords"}, "client ID while it has no session, but gains no topics", ""},
 		{[]string{"passwordFile=passwords", "aclFile=acl"}, "no session, and access", "bindClientId=equal"},
-		{[]string{"jwtSecretFile=s"}, "delete its offline session (isolateUsers protects only", "bindClientId=equal"},
+		{[]string{"jwtSecretFile=s"}, "while it has no session, and gain", "bindClientId=equal"},
 		{[]string{"consolePassword=long enough", "consoleAddress=*"}, "consolePort 9091 is reachable from the network", "TLS"},
 		{[]string{"forwardedForTrustedIPs=0.0.0.0/0"}, "trusts every address", "only your load balancers"},
 		{[]string{"NAMESRV_ADDR=h:9876"}, "RocketMQ is used without credentials", "rocketmqAccessKey"},

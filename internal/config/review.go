@@ -108,11 +108,7 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 
 	e := Exposure{Text: "bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID"}
 	deletes := " and delete its offline session"
-	switch {
-	case !c.Quotas.IsolateUsers:
-	case c.HasUnlistedUsers():
-		deletes += " (isolateUsers protects only stored and password-file users)"
-	default:
+	if c.Quotas.IsolateUsers {
 		e.Text, deletes = e.Text+" while it has no session", ""
 	}
 
@@ -126,16 +122,6 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 		e.Text += deletes + ", but gains no topics other than a bridge's state (docs/guides/authentication.md#client-ids)"
 	}
 	return append(all, e)
-}
-
-// HasUnlistedUsers reports whether a listener accepts any number of users that are neither stored
-// nor in a password file.
-func (c *Config) HasUnlistedUsers() bool {
-	return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool {
-		return l.TrustUsername || slices.ContainsFunc(l.Methods, func(m string) bool {
-			return m == auth.LoginToken || m == auth.LoginHTTP || m == auth.LoginCertificate || m == auth.LoginFunction
-		})
-	})
 }
 
 // namesOf returns the names of the listeners that match.

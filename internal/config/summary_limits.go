@@ -49,13 +49,13 @@ func (c *Config) describeLimits() (lines []string) {
 	add(q.QueuedMessages > 0, "Queued messages per offline session: %d, except for shared subscriptions.", q.QueuedMessages)
 	add(true, "Topic filters per client: %d. Persistent sessions: %d%s.", c.Sessions.MaxSubscriptions, c.Sessions.MaxPersistent, scope)
 
-	if q.IsolateUsers {
-		add(true, "One user gets at most 80%% of each limit that all clients share (isolateUsers).")
+	trustsNames := slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.TrustUsername })
+	if q.IsolateUsers && (c.AnyListenerAuthenticates() || trustsNames) {
+		add(true, "If several users can log in, each gets at most 80%% of a limit that all share (isolateUsers).")
 		add(!isCluster, "CPU time is not divided; see docs/guides/isolation.md for the other exceptions.")
 		add(isCluster, "CPU time and RocketMQ's disk are not divided; see docs/guides/isolation.md for the other exceptions.")
 		add(admitsAnonymous, "All anonymous clients share one user's 80%%.")
-		add(slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.TrustUsername }),
-			"A client that may choose any user name gets a share for each name.")
+		add(trustsNames, "A client that may choose any user name gets a share for each name.")
 	}
 	return lines
 }

@@ -25,7 +25,8 @@ func TestSummarySaysWhoGetsIn(t *testing.T) {
 		{"aclFile=a bridge.b.address=h bridge.b.topics=#", "permissions do not apply to this broker's bridges", "webhooks"},
 		{"NAMESRV_ADDR=h:1", "These limits count per node", ""},
 		{"NAMESRV_ADDR=h:1", "Persistent sessions: 1000000, in the whole cluster", ""},
-		{"NAMESRV_ADDR=h:1 isolateUsers=true passwordFile=p", "CPU time and RocketMQ's disk are not divided", "anonymous"},
+		{"NAMESRV_ADDR=h:1 passwordFile=p", "CPU time and RocketMQ's disk are not divided", "anonymous"},
+		{"allowAnonymous=true", "Persistent sessions", "80%"},
 	} {
 		_, r := mustLoad(t, Options{Set: strings.Fields(tt.set)})
 		got := strings.Join(append(r.Access, r.Limits...), "\n")

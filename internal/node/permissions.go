@@ -62,22 +62,6 @@ func ACLUsesClientID(path string) bool {
 	return err != nil || rules.UsesClientID()
 }
 
-// CountFileUsers returns the number of users in the password files that the listeners use.
-func CountFileUsers(cfg *config.Config) (users int) {
-	seen := map[string]bool{}
-	for _, l := range cfg.AllListeners() {
-		if seen[l.PasswordFile] || !slices.Contains(l.Methods, auth.LoginFile) {
-			continue
-		}
-		seen[l.PasswordFile] = true
-		if text, err := readText(l.PasswordFile, passwordFiles.maxBytes); err == nil {
-			passwords, _ := parsePasswords(l.PasswordFile, text, nil)
-			users += passwords.Users()
-		}
-	}
-	return users
-}
-
 // ExplainPermissions describes what a client may do with a topic or topic filter, and which rule
 // decides each action. An empty user means an anonymous client. If listener is empty and the answer
 // depends on the listener, it is given for each one.

@@ -23,7 +23,7 @@ func startHub(t *testing.T, settings ...string) *nodetest.Node {
 	testutil.Must(t, err)
 	dir, passwords := t.TempDir(), fmt.Appendf(nil, "app:%s\nsite:%[1]s\npump:%[1]s\n", hash)
 	write(t, dir, []File{{Name: ACLFile, Content: fmt.Appendf(nil, aclTemplate, "app")}, {Name: PasswordFile, Content: passwords}})
-	settings = append(settings, "mqttPort=1883", "isolateUsers=true",
+	settings = append(settings, "mqttPort=1883",
 		"aclFile="+filepath.Join(dir, ACLFile), "passwordFile="+filepath.Join(dir, PasswordFile))
 	return nodetest.Start(t, nodetest.Config(t, "", settings...), nodetest.Options{})
 }

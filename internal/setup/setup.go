@@ -217,10 +217,6 @@ login=file,users
 passwordFile=passwords
 aclFile=acl
 
-# No user can use up a shared limit, or delete another user's session. Each gets at most 80%% of a
-# limit, so give every device its own user.
-isolateUsers=true
-
 # The console and the HTTP API. Add users with "rocketmqtt passwd --role viewer FILE NAME".
 consolePort=9091
 consoleUsers=console-users
