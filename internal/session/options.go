@@ -179,7 +179,7 @@ type Limits struct {
 	TopicAliases  int   // topic aliases in each direction; negative disables them [32]
 	Subscriptions int   // subscriptions per client [10,000]
 	Sessions      int64 // total number of persistent sessions [1,000,000]
-	// maximum session expiry interval; negative means unlimited [7 days]
+	// maximum session expiry interval; negative means unlimited [30 days]
 	SessionExpiry time.Duration
 	KeepAlive     time.Duration // maximum keep-alive interval [unlimited]
 	Address, User limit.Quota   // quotas per address and per authenticated user [unlimited]
@@ -235,7 +235,7 @@ func (l Limits) withDefaults() Limits {
 	l.SendWindow = min(l.SendWindow, math.MaxUint16)
 	l.TopicAliases = min(max(l.TopicAliases, 0), math.MaxUint16)
 	if l.SessionExpiry == 0 {
-		l.SessionExpiry = 7 * 24 * time.Hour
+		l.SessionExpiry = 30 * 24 * time.Hour
 	}
 	if l.ProgressInterval <= 0 {
 		l.ProgressInterval = time.Second
