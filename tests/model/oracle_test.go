@@ -60,6 +60,7 @@ func check(h *history, excluded exclusions) []finding {
 	for _, site := range o.sites {
 		o.checkGroups(site)
 		o.checkCounters(site)
+		o.checkLostBacklogs(site)
 		o.checkPublishers(site)
 		o.checkNodes(site)
 	}
