@@ -36,8 +36,8 @@ func expectConnack(t *testing.T, b *rocketmqtt.Broker, p *mqtt.Connect, want mqt
 	t.Helper()
 	c := mqtttest.Dial(t, b.Addr(), mqtt.V5)
 	c.MustSend(p)
-	if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code != want {
-		t.Errorf("%s: got %v, want %v", p.ClientID, ack.Code, want)
+	if got := c.ReadConnackCode(); got != want {
+		t.Errorf("%s: got %v, want %v", p.ClientID, got, want)
 	}
 }
 
@@ -63,8 +63,8 @@ func TestFailingFunctionsDenyAccess(t *testing.T) {
 		c.MustSend(c.Message(how, "", 1))
 		c.ExpectCode(mqtt.PUBACK, mqtt.NotAuthorized)
 	}
-	expectConnack(t, b, mqtttest.Hello("unsure"), mqtt.ServerUnavailable)
-	expectConnack(t, b, mqtttest.Hello("down"), mqtt.ServerUnavailable)
+	expectConnack(t, b, mqtttest.Hello("unsure"), mqtttest.Closed)
+	expectConnack(t, b, mqtttest.Hello("down"), mqtttest.Closed)
 }
 
 func TestUndecidedFunctionKeepsTheBacklog(t *testing.T) {
@@ -82,7 +82,7 @@ func TestUndecidedFunctionKeepsTheBacklog(t *testing.T) {
 	publish(t, b, "t", "kept")
 	for _, failure := range []string{"unsure", "down"} {
 		how.Store(failure)
-		expectConnack(t, b, hello, mqtt.ServerUnavailable)
+		expectConnack(t, b, hello, mqtttest.Closed)
 	}
 	how.Store("")
 	mqtttest.Connect(t, b.Addr(), hello).ReceiveMessage("t", "kept", 1)

@@ -21,7 +21,7 @@ func TestEachFailureMatchesOneError(t *testing.T) {
 			}
 		}
 	}
-	set := map[string]string{"maxRetainedTopicNum": "1", "delayedPublish": "true", "maxDelayedMessages": "1"}
+	set := map[string]string{"maxRetainedTopicNum": "1", "delayedPublish": "true", "maxDelayedMessages": "1", "maxPacketSizeInByte": "1MB"}
 	b, ctx := start(t, rocketmqtt.Options{Set: set}), t.Context()
 	retain := func(topic string, size int) error {
 		return b.Publish(ctx, rocketmqtt.Message{Topic: topic, Payload: make([]byte, size), QoS: 1, Retain: true})

@@ -123,7 +123,7 @@ func TestHandlerMayCloseTheBroker(t *testing.T) {
 }
 
 func TestMessagesRejectBadInput(t *testing.T) {
-	b, ctx := start(t, rocketmqtt.Options{}), t.Context()
+	b, ctx := start(t, rocketmqtt.Options{Set: map[string]string{"maxPacketSizeInByte": "1MB"}}), t.Context()
 	ignore := func(context.Context, rocketmqtt.Message) error { return nil }
 	testutil.Must(t, b.Subscribe(ctx, "t", "taken", ignore))
 	expectConnack(t, b, mqtttest.Hello("$bridge/go/taken"), mqtt.NotAuthorized)

@@ -124,7 +124,7 @@ func TestValidateRefusesMessages(t *testing.T) {
 func TestValidateFollowsTheKeysForDenials(t *testing.T) {
 	b := start(t, rocketmqtt.Options{Validate: validateByPayload})
 	expectConnack(t, b, mqtttest.Hello("c", withWill("will", "error")), mqtt.PayloadFormatInvalid)
-	expectConnack(t, b, mqtttest.Hello("c", withWill("will", "down")), mqtt.ServerUnavailable)
+	expectConnack(t, b, mqtttest.Hello("c", withWill("will", "down")), mqtttest.Closed)
 	if _, _, err := mqtttest.Open(b.Addr(), mqtttest.Hello("c", mqtttest.V311, withWill("will", "error"))); !mqtttest.IsRefused(
 		err, mqtt.NotAuthorized) {
 		t.Errorf("an MQTT 3 client with an invalid will got %v", err)
@@ -139,7 +139,7 @@ func TestValidateFollowsTheKeysForDenials(t *testing.T) {
 	}
 	reader := mqtttest.Connect(t, b.Addr(), mqtttest.Hello("reader"))
 	reader.Subscribe("#", 1)
-	expectConnack(t, b, mqtttest.Hello("c", withWill("will", "down")), mqtt.ServerUnavailable)
+	expectConnack(t, b, mqtttest.Hello("c", withWill("will", "down")), mqtttest.Closed)
 	c := mqtttest.Connect(t, b.Addr(), mqtttest.Hello("c", mqtttest.V311, withWill("will", "error")))
 	c.MustSend(c.Message("t", "error", 1))
 	if got := c.ReadToEnd(); len(got) > 0 {

@@ -42,13 +42,6 @@ func (n *operatedNode) expectService(after time.Duration, ready bool, devices in
 	}
 }
 
-func expectMoved(t *testing.T, c *mqtttest.Client) {
-	t.Helper()
-	if d := mqtttest.Expect[mqtt.Disconnect](c); d.Code != mqtt.ServerShuttingDown {
-		t.Errorf("the device got %+v", d)
-	}
-}
-
 func TestDrainMovesTheSurplus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := startToDrain(t, 2, "enableMetaModule=false", "webhook.alarms.url=http://127.0.0.1:9", "webhook.alarms.topics=fleet/alarm")
@@ -74,7 +67,7 @@ func TestDrainMovesTheSurplus(t *testing.T) {
 		b.expectOutput("nodes", "!draining")
 		for i := range clean {
 			clean[i].Ping()
-			expectMoved(t, persistent[i])
+			persistent[i].ExpectClose()
 			b.expectResumed(fmt.Sprint("persistent-", i))
 		}
 	})
@@ -145,7 +138,7 @@ func TestDrainIsCanceledReplacedOrOvertaken(t *testing.T) {
 		b.expectOutput("nodes drain mqtt-0 --keep 0", "the server is stopping")
 		b.expectOutput("nodes drain mqtt-1", "no other node is ready")
 		for _, d := range devices {
-			expectMoved(t, d)
+			d.ExpectClose()
 		}
 	})
 }

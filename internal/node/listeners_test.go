@@ -79,8 +79,8 @@ func (s *site) expect(nc net.Conn, code mqtt.ReasonCode, id string, options ...m
 	s.t.Helper()
 	c := mqtttest.New(s.t, nc, mqtt.V5)
 	c.MustSend(mqtttest.Hello(id, options...))
-	if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code != code {
-		s.t.Fatalf("client %q: got %v, want %v", id, ack.Code, code)
+	if got := c.ReadConnackCode(); got != code {
+		s.t.Fatalf("client %q: got %v, want %v", id, got, code)
 	}
 	return c
 }
@@ -197,7 +197,7 @@ func TestListenerLimits(t *testing.T) {
 	expectDisconnect(t, first, mqtt.SessionTakenOver)
 
 	first = s.connect("one", "first")
-	s.expect(s.dial("one"), mqtt.ServerBusy, "second")
+	s.expect(s.dial("one"), mqtttest.Closed, "second")
 	s.connect("b", "second")
 	first.Drop()
 	testutil.Eventually(t, "the slot is free", func() bool {

@@ -71,9 +71,7 @@ func (n *unevenNode) expectToStayOut() {
 
 	c := n.Dial(mqtt.V5)
 	c.MustSend(mqtttest.Hello("refused"))
-	if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code != mqtt.ServerUnavailable {
-		n.t.Errorf("got CONNACK %+v", ack)
-	}
+	c.ExpectClose()
 }
 
 // expectDepartures checks how often the node has left because of its clock.
@@ -126,9 +124,7 @@ func TestNodeWhoseClockSteps(t *testing.T) {
 
 		n.setClock(time.Now().Add(wrong))
 		early.Disconnect()
-		if p := mqtttest.Expect[mqtt.Disconnect](late); p.Code != mqtt.ServerShuttingDown {
-			t.Errorf("got DISCONNECT %+v", p)
-		}
+		late.ExpectClose()
 		testutil.Must(t, late.Close())
 		expectSilence(t, watcher, 9*time.Second) // most of willGrace
 		watcher.ReceiveMessage("fleet/state", "offline", 1)

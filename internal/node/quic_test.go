@@ -100,7 +100,7 @@ func TestQUICAppliesAccessRules(t *testing.T) {
 	if codes := pump.TrySubscribe(1, "pump/#", "ann/#"); codes[0] != mqtt.GrantedQoS1 || codes[1] != mqtt.NotAuthorized {
 		t.Errorf("SUBACK has %v", codes)
 	}
-	s.expect(s.dialQUIC(ca), mqtt.ServerBusy, "third", asUser("ann"))
+	s.expect(s.dialQUIC(ca), mqtttest.Closed, "third", asUser("ann"))
 	s.rewrite("ca", certtest.PEM(certtest.Root(t, "other")))
 	expectDisconnect(t, pump, mqtt.NotAuthorized)
 	ann.Ping()

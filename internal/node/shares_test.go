@@ -38,7 +38,7 @@ func asDevice(user string) mqtttest.Option {
 // A grab asks for units of a resource all at once, under new names, and returns how many it got.
 type grab func(n *simulated, user, prefix string, units int) int
 
-func grabClients(refusal mqtt.ReasonCode, options ...mqtttest.Option) grab {
+func grabClients(options ...mqtttest.Option) grab {
 	return func(n *simulated, user, prefix string, units int) (got int) {
 		clients := make([]*mqtttest.Client, units)
 		for i := range clients {
@@ -51,13 +51,13 @@ func grabClients(refusal mqtt.ReasonCode, options ...mqtttest.Option) grab {
 		}
 
 		for _, c := range clients {
-			switch code := mqtttest.Expect[mqtt.Connack](c).Code; code {
+			switch code := c.ReadConnackCode(); code {
 			case mqtt.Success:
 				got++
-			case refusal:
-				c.Drop()
+			case mqtttest.Closed:
+				_ = c.Close()
 			default:
-				n.t.Errorf("refused with %v, want %v", code, refusal)
+				n.t.Errorf("refused with %v", code)
 			}
 		}
 		return got
@@ -100,7 +100,7 @@ type sharedLimit struct {
 
 func storedLimits() []sharedLimit {
 	return []sharedLimit{
-		{"maxSessions=20", grabClients(mqtt.QuotaExceeded, mqtttest.Persistent), health.ConnectsRefused},
+		{"maxSessions=20", grabClients(mqtttest.Persistent), health.ConnectsRefused},
 		{"maxRetainedTopicNum=20", grabMessages("fleet/", true, 1), health.MessagesDropped},
 		{"maxDelayedMessages=20", grabMessages("$delayed/3600/fleet/", false, 1), health.PublishesRefused},
 		{"maxRetainedBytes=1MB", grabMessages("fleet/", true, 51_000), health.MessagesDropped},
@@ -159,7 +159,7 @@ func TestShareSpansNodes(t *testing.T) {
 }
 
 func TestFullLimitNamesItsHolder(t *testing.T) {
-	for _, l := range append(storedLimits(), sharedLimit{"maxConn=20", grabClients(mqtt.ServerBusy), health.ConnectsRefused}) {
+	for _, l := range append(storedLimits(), sharedLimit{"maxConn=20", grabClients(), health.ConnectsRefused}) {
 		testutil.Simulate(t, l.setting, func(t *testing.T) {
 			n := simulate(t, fleetSettings(t, l.setting, "isolateUsers=false")...)
 			l.expect(n, "pump", "a", 20, 20)
@@ -190,7 +190,7 @@ func TestImportIgnoresShares(t *testing.T) {
 func TestConnectionShareAllowsTakeovers(t *testing.T) {
 	for _, settings := range []string{"maxConn=20", "mqttPort=off listener.field.port=1883 listener.field.maxConn=20"} {
 		testutil.Simulate(t, settings, func(t *testing.T) {
-			n, l := simulate(t, fleetSettings(t, strings.Fields(settings)...)...), sharedLimit{grab: grabClients(mqtt.ServerBusy)}
+			n, l := simulate(t, fleetSettings(t, strings.Fields(settings)...)...), sharedLimit{grab: grabClients()}
 			old := n.Connect("pump", asDevice("pump"))
 			l.expect(n, "pump", "a", 18, 15)
 			other := n.Connect("meter", asDevice("meter")) // now pump is above its share
@@ -211,7 +211,7 @@ func TestRefusedSocketsLeaveRoom(t *testing.T) {
 		for i := range 30 { // none of them is closed
 			c := n.Dial(mqtt.V5)
 			c.MustSend(mqtttest.Hello(fmt.Sprint(i), asDevice("pump")))
-			mqtttest.Expect[mqtt.Connack](c)
+			c.ReadConnackCode()
 		}
 		n.Connect("meter", asDevice("meter"))
 	})
@@ -295,7 +295,7 @@ func TestMemoryShare(t *testing.T) {
 		// Above its share, the user keeps what it has, but cannot load a second session.
 		c := n.Connect("pump", pump, mqtttest.Persistent)
 		c.Subscribe(filter(0), 2)
-		sharedLimit{grab: grabClients(mqtt.ServerBusy, mqtttest.Persistent)}.expect(n, "pump", "a", 1, 0)
+		sharedLimit{grab: grabClients(mqtttest.Persistent)}.expect(n, "pump", "a", 1, 0)
 		c.Unsubscribe(filter(0), filter(1))
 		c.Subscribe(filter(20), 1)
 		c.Disconnect()

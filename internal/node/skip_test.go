@@ -290,7 +290,7 @@ func TestSkipEndsMQTT3Connection(t *testing.T) {
 		"MQTT 5":     {mqtt.V5, "t", 20_000, 1, false},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
-			s := simulate(t, "maxPacketSizeInByte=10KB", "maxDelayedBytes=1KB")
+			s := simulate(t, "maxPacketSizeInByte=10KB", "delayedPublish=true", "maxDelayedBytes=1KB")
 			camera := s.Connect("camera", withVersion(c.version))
 			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos))
 			time.Sleep(grace - time.Second)

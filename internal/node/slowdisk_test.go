@@ -86,21 +86,15 @@ func TestStalledDisk(t *testing.T) {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			s := simulate(t, "maxPendingConnects=2")
 			s.slowDown(op, time.Hour)
-			for _, noticed := range []bool{false, true} {
+			for range 2 { // before and after the node has noticed
 				var waiting []*mqtttest.Client
 				for i := range 4 {
 					c := s.Dial(mqtt.V311)
 					c.MustSend(mqtttest.Hello(fmt.Sprint(i), withWill, mqtttest.V311))
 					waiting = append(waiting, c)
 				}
-				for i, c := range waiting {
-					if i >= 2 && !noticed { // these only wait for their turn
-						if isServed(t, c) {
-							t.Error("a CONNECT was accepted")
-						}
-					} else if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.ServerUnavailable {
-						t.Errorf("got CONNACK %v", a.Code)
-					}
+				for _, c := range waiting {
+					c.ExpectClose()
 				}
 			}
 			watcher := s.Connect("watcher") // needs no write

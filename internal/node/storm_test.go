@@ -149,7 +149,7 @@ func TestConnectWaitsForALaggingSessionLog(t *testing.T) {
 	}
 }
 
-// An outage is still a refusal, but the wait for the previous connection is not.
+// A CONNECT ends within its timeout, whether it waits for the store or for its previous connection.
 func TestConnectDuringAnOutage(t *testing.T) {
 	for _, timeout := range []time.Duration{2 * time.Second, 10 * time.Second} {
 		testutil.Simulate(t, timeout.String(), func(t *testing.T) {
@@ -158,9 +158,7 @@ func TestConnectDuringAnOutage(t *testing.T) {
 			s.Connect("plug", mqtttest.Persistent)
 			defer c.System.HoldSessionLog()()
 			again, other := s.beginConnect("plug", mqtttest.Persistent), s.beginConnect("other", mqtttest.Persistent)
-			if ack := mqtttest.Expect[mqtt.Connack](other); ack.Code != mqtt.ServerUnavailable {
-				t.Errorf("got CONNACK %v", ack.Code)
-			}
+			other.ExpectClose()
 			if isServed(t, again) || !strings.Contains(s.Log(), "previous connection to end") {
 				t.Error("the CONNECT did not wait for the previous connection")
 			}

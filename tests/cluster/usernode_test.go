@@ -97,6 +97,9 @@ func (n *userNode) logIn(u credential) mqtt.ReasonCode {
 	if refused, ok := errors.AsType[*mqtttest.RefusedError](err); ok {
 		return refused.Code
 	}
+	if mqtttest.IsClosed(err) {
+		return mqtttest.Closed
+	}
 	testutil.Must(n.t, err)
 	_ = conn.Close()
 	return mqtt.Success

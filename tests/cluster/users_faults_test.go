@@ -195,7 +195,7 @@ func TestUsersTopicIsDenied(t *testing.T) {
 	// Once there are users, a node that may not read them must not call their passwords wrong.
 	u := startUserNode(t, account("allowed", "MQTT_SYS_USERS")).set("enrolled")
 	late := startUserNode(t, denied)
-	late.require(mqtt.ServerUnavailable, u)
+	late.require(mqtttest.Closed, u)
 	exchangeMessages(a, late, device, "fleet")
 	testutil.Eventually(t, "the nodes report it", func() bool { return late.hasProblem("UsersUnavailable") && a.hasProblem("Users") })
 }

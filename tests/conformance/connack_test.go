@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
@@ -155,12 +156,13 @@ func retainRefused(r *run) {
 	c.expectDisconnect(mqtt.RetainNotSupported)
 }
 
+// A PUBLISH would be skipped instead, which is one of the listed deviations.
 func packetTooLarge(r *run) {
 	c, a := r.connack("")
 	if a.MaximumPacketSize == nil {
 		r.Fatal("CONNACK has no Maximum Packet Size")
 	}
-	c.SendBytes(packet(0x30, str(r.topic), r.props(), make([]byte, *a.MaximumPacketSize))[:64])
+	c.SendBytes(binary.AppendUvarint([]byte{0x82}, uint64(*a.MaximumPacketSize)))
 	c.expectDisconnect(mqtt.PacketTooLarge)
 }
 

@@ -61,7 +61,7 @@ func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 		packet(0x10),
 		packet(0x30, str("a/#"), r.props()),
 		packet(0x30, str(r.topic), r.props([]byte{0x23, 0, 0})),
-		packet(0x30, str(r.topic), r.props(), make([]byte, 4<<20))[:64],
+		{0x82, 0xFF, 0xFF, 0xFF, 0x7F}, // the header of a SUBSCRIBE of 256 MB
 		packet(0xF0, []byte{0x19}, r.props([]byte{0x15}, str("X"))),
 		packet(0xE0, []byte{0}, r.props([]byte{0x11, 0, 0, 0, 1})),
 	} {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
@@ -26,9 +27,11 @@ func receiveMaximumExceeded(r *run) {
 	if a.ReceiveMaximum == nil {
 		r.Fatal("CONNACK has no Receive Maximum")
 	}
-	for range *a.ReceiveMaximum {
-		c.MustSend(c.Message(r.topic, "", 2))
+	burst := make([]wire.Packet, *a.ReceiveMaximum)
+	for i := range burst {
+		burst[i] = c.Message(r.topic, "", 2)
 	}
+	c.MustSend(burst...)
 	for id := range *a.ReceiveMaximum {
 		c.ExpectAck(mqtt.PUBREC, id+1)
 	}
@@ -102,8 +105,9 @@ func (r *run) refusals(c *client) map[mqtt.Type]*mqtt.Ack {
 	}
 	c.SendAck(mqtt.PUBREC, 77)
 	all[mqtt.PUBREL] = c.ExpectAck(mqtt.PUBREL, 77)
-	c.SendAck(mqtt.PUBREL, 78)
-	all[mqtt.PUBCOMP] = c.ExpectAck(mqtt.PUBCOMP, 78)
+	refused := all[mqtt.PUBREC].PacketID
+	c.SendAck(mqtt.PUBREL, refused)
+	all[mqtt.PUBCOMP] = c.ExpectAck(mqtt.PUBCOMP, refused)
 	for typ, a := range all {
 		if a.Code < mqtt.UnspecifiedError {
 			r.Errorf("%s has reason code %s, want an error code", typ, a.Code)

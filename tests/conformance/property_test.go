@@ -305,12 +305,14 @@ func noProblemInformation(r *run) {
 		c.MustSend(p)
 		a := c.ExpectAck(typ, p.PacketID)
 		bare(typ, a.Code, a.Reason, a.User)
+		if qos == 2 {
+			c.SendAck(mqtt.PUBREL, p.PacketID)
+			a = c.ExpectAck(mqtt.PUBCOMP, p.PacketID)
+			bare(a.Type, a.Code, a.Reason, a.User)
+		}
 	}
-	c.SendAck(mqtt.PUBREL, 77)
-	a := c.ExpectAck(mqtt.PUBCOMP, 77)
-	bare(a.Type, a.Code, a.Reason, a.User)
 	c.SendAck(mqtt.PUBREC, 78)
-	a = c.ExpectAck(mqtt.PUBREL, 78)
+	a := c.ExpectAck(mqtt.PUBREL, 78)
 	bare(a.Type, a.Code, a.Reason, a.User)
 	c.MustSend(&mqtt.Subscribe{PacketID: 79, Filters: []mqtt.SubscribeFilter{filter("a#", 0)}})
 	s := mqtttest.Expect[mqtt.Suback](c)

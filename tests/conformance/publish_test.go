@@ -186,19 +186,18 @@ func wantIDs(r *run, p *mqtt.Publish, ids ...uint32) {
 	}
 }
 
+// Subscriptions with the same identifier share a packet, and each other identifier gets its own.
 func subscriptionIdentifiers(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.Subscribe(r.topic+"/a", 0, subscriptionID(1))
+	sub.Subscribe(r.topic+"/a", 0, subscriptionID(268_435_455))
 	sub.Subscribe(r.topic+"/#", 2, subscriptionID(268_435_455))
-	sub.Subscribe(r.topic+"/+", 1)
-	sub.Subscribe(r.topic+"/b", 1, subscriptionID(3))
+	sub.Subscribe(r.topic+"/b", 0, subscriptionID(3))
 	for qos := range byte(3) {
 		pub.Publish(r.topic+"/a", "m", qos)
-		wantIDs(r, sub.ReceiveMessage(r.topic+"/a", "m", qos), 1, 268_435_455)
+		wantIDs(r, sub.ReceiveMessage(r.topic+"/a", "m", qos), 268_435_455)
 		pub.Publish(r.topic+"/b", "m", qos)
-		wantIDs(r, sub.ReceiveMessage(r.topic+"/b", "m", qos), 3, 268_435_455)
-		pub.Publish(r.topic, "m", qos)
-		wantIDs(r, sub.ReceiveMessage(r.topic, "m", qos), 268_435_455)
+		wantIDs(r, sub.ReceiveMessage(r.topic+"/b", "m", 0), 3)
+		wantIDs(r, sub.ReceiveMessage(r.topic+"/b", "m", qos), 268_435_455)
 	}
 }
 

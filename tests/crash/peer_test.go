@@ -85,11 +85,8 @@ func (p *peer) connect(h sessionMode) (l *link, present belief, err error) {
 	}
 }
 
-// maySignalSlowStore reports whether a CONNECT may have failed because RocketMQ is slow. A node
-// that lags behind its session log closes the connection instead of refusing it.
-func (tr *trial) maySignalSlowStore(err error) bool {
-	return mqtttest.IsRefused(err, mqtt.ServerUnavailable) || (tr.onRocketMQ && mqtttest.IsClosed(err))
-}
+// maySignalSlowStore reports whether a CONNECT may have failed because RocketMQ is slow.
+func (tr *trial) maySignalSlowStore(err error) bool { return tr.onRocketMQ && mqtttest.IsClosed(err) }
 
 func (p *peer) attempt(h sessionMode, epoch int64) (*link, *mqtt.Connack, error) {
 	c, err := mqtttest.DialConn(p.tr.b.TCP, p.version)
@@ -153,18 +150,9 @@ func (p *peer) ended(l *link) error {
 	return nil
 }
 
-// unexpected handles a packet that the client was not waiting for. Only a DISCONNECT during a
-// shutdown is allowed.
+// unexpected handles a packet that the client was not waiting for.
 func (p *peer) unexpected(l *link, packet any) error {
-	d, ok := packet.(*mqtt.Disconnect)
-	if !ok {
-		return p.failure("unexpected packet %T %+v", packet, packet)
-	}
-	p.note("<- DISCONNECT", uint16(d.Code), message{}, false)
-	if d.Code != mqtt.ServerShuttingDown || p.tr.stayedUp(l.epoch) {
-		return p.failure("disconnected with %s: %s", d.Code, d.Reason)
-	}
-	return nil
+	return p.failure("unexpected packet in epoch %d: %T %+v", l.epoch, packet, packet)
 }
 
 // leave sends DISCONNECT and waits until the broker has read it or has died.

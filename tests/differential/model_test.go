@@ -13,6 +13,7 @@ type model struct {
 	sessions [clients]session
 	sentAt   map[int]int // the step that published each message, by message number
 	messages map[int]message
+	copied   map[[2]int]bool // by client and message number; see hasOnlyCopies
 }
 
 // session is the state of one client.
@@ -35,7 +36,7 @@ type subscription struct {
 }
 
 func newModel(s *script) *model {
-	m := &model{sentAt: map[int]int{}, messages: map[int]message{}}
+	m := &model{sentAt: map[int]int{}, messages: map[int]message{}, copied: map[[2]int]bool{}}
 	for c, v := range s.clients {
 		m.sessions[c] = session{version: v, filters: map[string]subscription{}, dropped: never}
 	}

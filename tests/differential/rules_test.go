@@ -34,14 +34,14 @@ func rules() []rule {
 	return []rule{
 		{
 			"duplicates for overlapping subscriptions",
-			"mosquitto sends a message once per matching subscription, while rocketmqtt sends it once with the highest QoS and " +
-				"all subscription identifiers. A server may do either [MQTT-3.3.4-2] [MQTT-3.3.4-3] (5.0, 3.3.4; 3.1.1, 3.3.5).",
+			"mosquitto sends a message once per matching subscription, while rocketmqtt sends it once per subscription identifier, " +
+				"with the highest QoS. A server may do either [MQTT-3.3.4-2] [MQTT-3.3.4-3] (5.0, 3.3.4; 3.1.1, 3.3.5).",
 			mergeDuplicates,
 		},
 		{
 			"identifiers of dropped QoS 0 duplicates",
 			"When a session resumes, mosquitto has already sent or dropped the duplicates for its QoS 0 subscriptions, " +
-				"so it sends only the others. rocketmqtt sends one message with all subscription identifiers [MQTT-3.3.4-3].",
+				"so it sends only the others. rocketmqtt sends a copy for every subscription identifier [MQTT-3.3.4-5].",
 			droppedDuplicates,
 		},
 		{
@@ -54,17 +54,6 @@ func rules() []rule {
 			"no matching subscribers",
 			"mosquitto reports this with 0x10 in PUBACK, but a server may use 0 instead (5.0, 3.4.2.1).",
 			noSubscribers,
-		},
-		{
-			"PUBREL twice",
-			"rocketmqtt responds with PUBCOMP 0x92 (Packet Identifier not found), and mosquitto with 0. " +
-				"During recovery 0x92 is not an error (5.0, 3.7.2.1).",
-			pubrelTwice,
-		},
-		{
-			"DISCONNECT on shutdown",
-			"rocketmqtt sends 0x8B before it closes, while mosquitto only closes. A server may do either (5.0, 3.14.2.1, 4.13.2).",
-			func(o *outcome) { requireDisconnect(o, restart, mqtt.ServerShuttingDown) },
 		},
 		{
 			"DISCONNECT on takeover",
@@ -129,7 +118,27 @@ func mergeDuplicates(o *outcome) {
 			continue
 		}
 		o.mosquitto[c] = merged(o.mosquitto[c])
+		if o.hasOnlyCopies(c) {
+			o.ours[c] = merged(o.ours[c])
+		}
 	}
+}
+
+// hasOnlyCopies reports whether each duplicate that a client got from rocketmqtt is explained by a
+// different subscription identifier.
+func (o *outcome) hasOnlyCopies(c int) bool {
+	for i, p := range o.ours[c] {
+		for _, q := range o.ours[c][:i] {
+			switch {
+			case q.kind != p.kind || q.conn != p.conn || q.number != p.number:
+			case p.kind == mqtt.PUBLISH && !slices.Equal(p.ids, q.ids):
+				o.copied[[2]int{c, p.number}] = true
+			case p.kind == mqtt.PUBLISH, p.kind == mqtt.PUBREL && !o.copied[[2]int{c, p.number}]:
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // merged replaces the duplicates of each message with a single copy, the first that has the highest
@@ -191,17 +200,6 @@ func noSubscribers(o *outcome) {
 	each(&o.mosquitto, mqtt.PUBACK, func(_ int, p *packet) {
 		if p.code == mqtt.NoMatchingSubscribers {
 			p.code = mqtt.Success
-		}
-	})
-}
-
-func pubrelTwice(o *outcome) {
-	if o.step.op != interrupt || o.step.lost != lostPubcomp {
-		return
-	}
-	each(&o.ours, mqtt.PUBCOMP, func(c int, p *packet) {
-		if q := o.counterpart(c, p); q != nil && p.code == mqtt.PacketIDNotFound && q.code == mqtt.Success {
-			p.code = q.code
 		}
 	})
 }

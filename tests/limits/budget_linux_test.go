@@ -191,7 +191,7 @@ func TestMemoryRunsOut(t *testing.T) {
 	var conns []*wire.Conn
 	for i := 0; ; i++ {
 		c, _, err := mqtttest.Open(b.TCP, hello(mqtt.V5, ""))
-		if mqtttest.IsRefused(err, mqtt.ServerBusy) {
+		if mqtttest.IsClosed(err) {
 			break
 		}
 		testutil.Must(t, err)

@@ -176,8 +176,7 @@ func fill(t *testing.T, b *broker.Broker) []*mqtttest.Client {
 	for {
 		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 		c.MustSend(hello(mqtt.V5, ""))
-		p, err := c.Read(time.Second)
-		if a, ok := p.(*mqtt.Connack); err != nil || (ok && a.Code == mqtt.ServerBusy) {
+		if _, err := c.Read(time.Second); err != nil {
 			_ = c.Close()
 			return conns
 		}

@@ -3,7 +3,6 @@
 package limits
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -27,16 +26,10 @@ func TestQuotas(t *testing.T) {
 		for i := range 4 {
 			conns = append(conns, mqtttest.Connect(t, b.TCP, hello(mqtt.V311, fmt.Sprint("conn", i))))
 		}
-		for v, want := range map[mqtt.Version][]byte{
-			mqtt.V31:  {0x20, 2, 0, 3},
-			mqtt.V311: {0x20, 2, 0, 3},
-			mqtt.V5:   {0x20, 3, 0, byte(mqtt.ServerBusy), 0},
-		} {
-			nc := dial(t, b.TCP)
-			write(t, nc, hello(v, "more").Append(nil, v))
-			if got := readEnd(t, nc); !bytes.Equal(got, want) {
-				t.Errorf("version %s: CONNECT was answered with % x, want % x", v, got, want)
-			}
+		for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
+			c := mqtttest.Dial(t, b.TCP, v)
+			c.MustSend(hello(v, "more"))
+			c.ExpectClose()
 		}
 		for _, c := range conns {
 			if err := ping(c.Conn); err != nil {
@@ -55,9 +48,7 @@ func TestQuotas(t *testing.T) {
 	t.Run("maxSessions", func(t *testing.T) {
 		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 		c.MustSend(makePersistent(hello(mqtt.V5, "second")))
-		if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.QuotaExceeded {
-			t.Errorf("CONNECT was answered with %s", a.Code)
-		}
+		c.ExpectClose()
 		// the quota applies only to persistent sessions
 		mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "second"))
 	})
@@ -86,10 +77,6 @@ func TestQuotas(t *testing.T) {
 			mqtt.TopicAliasInvalid,
 		},
 		{"serverReceiveMaximum", 2, func(*mqtt.Publish) {}, func(*mqtt.Publish) {}, mqtt.ReceiveMaximumExceeded},
-		{
-			"maxPacketSizeInByte", 1, func(p *mqtt.Publish) { p.Payload = make([]byte, 2000) },
-			func(p *mqtt.Publish) { p.Payload = make([]byte, 2048) }, mqtt.PacketTooLarge,
-		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			conn := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, c.name))
@@ -107,6 +94,12 @@ func TestQuotas(t *testing.T) {
 			readEnd(t, conn.Net())
 		})
 	}
+	t.Run("maxPacketSizeInByte", func(t *testing.T) {
+		for size, want := range map[int]mqtt.ReasonCode{2000: mqtt.Success, 2048: mqtt.QuotaExceeded} {
+			first.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("t"), Payload: make([]byte, size)})
+			first.ExpectCode(mqtt.PUBACK, want)
+		}
+	})
 	if err := ping(first.Conn); err != nil {
 		t.Errorf("ping from a well-behaved client failed: %v", err)
 	}

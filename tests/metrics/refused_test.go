@@ -59,17 +59,13 @@ func TestRefused(t *testing.T) {
 	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("second")}
 	mqtttest.Persistent(p)
 	refused2.MustSend(p)
-	if a := mqtttest.Expect[mqtt.Connack](refused2); a.Code != mqtt.QuotaExceeded {
-		t.Fatalf("CONNACK %v", a.Code)
-	}
+	refused2.ExpectClose()
 	_ = refused2.Close()
 	expect(t, b, "the connection is gone", values{"connections_open": 1})
 	connect(t, b, "second")
 	third := dial(t, b)
 	third.MustSend(p)
-	if a := mqtttest.Expect[mqtt.Connack](third); a.Code != mqtt.ServerBusy {
-		t.Fatalf("CONNACK %v", a.Code)
-	}
+	third.ExpectClose()
 	if code, body, err := get(b, "/readyz"); code != 503 || body != "the maxConn limit of 2 connections has been reached\n" {
 		t.Errorf("/readyz: %d %q %v", code, body, err)
 	}

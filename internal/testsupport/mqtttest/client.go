@@ -68,6 +68,32 @@ func (c *Client) Handshake(p *mqtt.Connect) *mqtt.Connack {
 	return ack
 }
 
+// Closed is the result of ReadConnackCode for a temporary refusal. It is no reason code of MQTT.
+const Closed mqtt.ReasonCode = 0xFF
+
+// ReadConnackCode returns the code of the next packet, which must be a CONNACK, or Closed if the
+// broker closes the connection instead.
+func (c *Client) ReadConnackCode() mqtt.ReasonCode {
+	c.t.Helper()
+	p, err := c.Read(testutil.Timeout)
+	if IsClosed(err) {
+		return Closed
+	}
+	ack, ok := p.(*mqtt.Connack)
+	if !ok {
+		c.t.Fatalf("read %+v, %v; want a CONNACK or a closed connection", p, err)
+	}
+	return ack.Code
+}
+
+// ExpectClose requires that the broker closes the connection without a further packet.
+func (c *Client) ExpectClose() {
+	c.t.Helper()
+	if got := c.ReadToEnd(); len(got) > 0 {
+		c.t.Fatalf("read %T before the connection was closed: %+v", got[0], got[0])
+	}
+}
+
 // Send sends packets in one write.
 func (c *Client) Send(packets ...wire.Packet) error {
 	testutil.Settle(c.t) // the timers that expired at the end of a sleep may still be running

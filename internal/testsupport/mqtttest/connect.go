@@ -63,8 +63,8 @@ func IsClosed(err error) bool {
 		errors.Is(err, io.ErrClosedPipe) // from setting a deadline on a pipe that the broker closed
 }
 
-// IsTemporary reports whether a CONNECT has failed because the store is unavailable, or because it
-// did not get its turn.
+// IsTemporary reports whether a CONNECT has failed because of a limit or an outage. The broker then
+// only closes the connection. Version 0.8 may refuse it instead.
 func IsTemporary(err error) bool { return IsRefused(err, mqtt.ServerUnavailable) || IsClosed(err) }
 
 // DialConn opens a TCP connection, and sends nothing. The caller closes the connection.
