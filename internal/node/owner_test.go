@@ -19,6 +19,7 @@ func TestIDStaysWithItsUserInACluster(t *testing.T) {
 			home.expectResponse(`alice POST /api/v1/users/add {"username":"`+name+`","password":"secret"}`, `"created"`)
 		}
 		time.Sleep(spreadTime)
+		home.visit("app", "app", mqtt.Success)
 		for _, id := range []string{"freed", "banned", "deleted"} {
 			home.visit(id, "app", mqtt.Success, mqtttest.Persistent)
 		}
@@ -45,10 +46,11 @@ func TestIDStaysWithItsUserInACluster(t *testing.T) {
 
 func TestIDFollowsPasswordFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		file := writeLogins(t, "", "app", "pump", "meter", `tied clientid="meter"`)
-		n := simulate(t, "isolateUsers=true", "passwordFile="+file,
-			"listener.side.port=0", "listener.side.login=file", "listener.side.passwordFile="+writeLogins(t, "", "valve"))
+		file := writeLogins(t, "", "app", "pump", "meter", "valve", `tied clientid="meter"`)
+		n := simulate(t, "passwordFile="+file)
 
+		n.visit("valve", "pump", mqtt.Success)
+		n.visit("valve", "valve", mqtt.Success)
 		n.visit("valve", "pump", mqtt.NotAuthorized)
 		if !strings.Contains(n.Log(), `owner=valve hint="the ID is the owner's user name; give the client its own ID`) {
 			t.Errorf("the log lacks the owner and the remedy:\n%s", n.Log())
@@ -66,7 +68,7 @@ func TestIDFollowsPasswordFiles(t *testing.T) {
 		writeLogins(t, file, "pump", "new")
 		time.Sleep(spreadTime)
 		n.visit("backend", "pump", mqtt.Success)
-		n.visit("new", "pump", mqtt.NotAuthorized)
+		n.visit("valve", "pump", mqtt.Success)
 	})
 }
 

@@ -31,8 +31,11 @@ func (c *Client) hasClaimOn(owner string) bool {
 // isHeirOf reports whether the client inherits s, which may be nil. It can wait for the
 // authorization server. A non-nil fault refuses the CONNECT.
 func (c *Client) isHeirOf(s *store.Session) (isHeir bool, fault *mqtt.Error) {
-	if s == nil || s.Principal == c.principal || s.Principal == store.Importing || c.m.isExpired(s) {
+	if s == nil || s.Principal == c.principal || s.Principal == store.Importing {
 		return false, nil
+	}
+	if c.m.isExpired(s) { // the device's return may still cancel its will
+		return s.Will != nil && c.hasClaimOn(s.Principal), nil
 	}
 	// Without authentication, nobody is the user that the other broker has recorded.
 	if _, imported := s.Imported(); imported && c.m.opts.NoAuth && s.Kind() == store.KindClient {

@@ -132,6 +132,20 @@ func TestHeirReplacesOpenConnection(t *testing.T) {
 	}
 }
 
+func TestHeirCancelsHeldWill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.caps.Will, b.grace = true, time.Minute })
+		b.connect(mqtt.V5, "pump", as("fleet"), withWill(0))
+		b.crash()
+		b.m.opts.IsolateUsers = true // all users have tokens
+		watch := b.watch()
+		b.visit("pump", "stranger", mqtt.NotAuthorized)
+		b.visit("pump", "pump", mqtt.Success)
+		b.clock.move(2 * time.Minute)
+		watch.nothing()
+	})
+}
+
 // ConnectedAs implements store.Owners.
 func (p *process) ConnectedAs(client string) (principal string, connected bool, err error) {
 	return p.log.ConnectedAs(client)

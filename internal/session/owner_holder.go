@@ -11,11 +11,9 @@ import (
 // user, and because the clocks of a cluster differ.
 
 // belongsToFormerHolder reports whether the name of a session's user has been deleted and enrolled
-// again since it used the session. A session without the mark may also come from an import or from
-// version 0.8, so it must be older than the enrollment too.
+// again since it used the session.
 func (e *env) belongsToFormerHolder(s *store.Session) bool {
-	d := e.opts.Users.LastDeletion(s.Principal)
-	return d.Recreated != 0 && s.Expiry != 0 && s.HolderMark() < d.Version && s.Created <= d.Recreated
+	return s.Expiry != 0 && e.opts.Users.LastDeletion(s.Principal).Disowns(s.HolderMark(), s.Created)
 }
 
 // belongsToDeletedUser reports whether a session's user has been deleted, and no other method, such

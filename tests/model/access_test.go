@@ -63,6 +63,9 @@ func (a *access) writeFiles() {
 			users += d.name + ":" + hash + "\n"
 		}
 	}
+	for _, c := range where(a.w.clients, func(c *client) bool { return c.user != c.name && c.user != "" }) {
+		users += c.user + ":" + hash + "\n"
+	}
 	for _, p := range a.w.programs {
 		users += p.name + ":" + hash + "\n"
 	}

@@ -21,6 +21,9 @@ type client struct {
 
 	neverReturns bool // only the step connect connects it
 
+	user            string // differs from the name until a client with a former user gets its own
+	seenUserChanges int    // see followEnrollments
+
 	session   *session // nil if the client has none
 	mustClean bool     // the broker may hold a session that the client has given up
 	requests  []*request
@@ -89,6 +92,12 @@ func (c *client) connect(s step) {
 	if c.socket == nil {
 		return
 	}
+	if s.has("own") {
+		c.user = c.name
+	}
+	if c.stored {
+		c.followEnrollments()
+	}
 	if s.has("clean") || c.expiry == 0 {
 		c.giveUpSession()
 	} else if c.session != nil && c.session.expiry == 0 {
@@ -99,7 +108,7 @@ func (c *client) connect(s step) {
 	c.conn, c.connections = conn, append(c.connections, conn)
 	p := &mqtt.Connect{
 		Version: c.version, ClientID: []byte(c.name), CleanStart: conn.clean, SessionExpiry: wholeSeconds(c.expiry),
-		HasUsername: true, Username: []byte(c.name), HasPassword: true, Password: []byte(password), RequestProblem: true,
+		HasUsername: c.user != "", Username: []byte(c.user), HasPassword: c.user != "", Password: []byte(password), RequestProblem: true,
 		ReceiveMaximum: uint16(cmp.Or(c.window, 65535)), MaximumPacketSize: uint32(c.maxPacket),
 	}
 	if c.stored {
@@ -108,7 +117,7 @@ func (c *client) connect(s step) {
 	}
 	if s.has("will") {
 		m := c.w.newMessage(c.device, s)
-		m.willOf, conn.will = conn, m
+		m.willOf, m.users, conn.will = conn, []string{c.user}, m
 		if c.version != mqtt.V5 {
 			m.delay = 0
 		}
@@ -234,7 +243,7 @@ func (c *client) transmit(r *request) {
 		return
 	}
 	m := r.message
-	m.copies, m.sent.to = m.copies+1, c.w.now()
+	m.copies, m.sent.to, m.users = m.copies+1, c.w.now(), append(m.users, c.user)
 	c.send(&mqtt.Publish{
 		Topic: []byte(m.address()), Payload: m.payload(), QoS: m.qos, Retain: m.retain, PacketID: r.id, Dup: m.copies > 1,
 		HasMessageExpiry: m.expiry > 0, MessageExpiry: wholeSeconds(m.expiry), CorrelationData: m.correlation,

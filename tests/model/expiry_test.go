@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -81,10 +82,12 @@ func (p *process) findLeftovers() (left []string) {
 		}
 	}
 
-	hidden, _, err := sessions.(store.Directory).Clients(&store.ClientQuery{Prefix: store.EventPrefix, Limit: 10})
+	hidden, _, err := sessions.(store.Directory).Clients(&store.ClientQuery{Prefix: store.EventPrefix, Limit: 1000})
 	p.w.must("list the hidden sessions", err)
 	for _, c := range hidden {
-		left = append(left, c.Client)
+		if !strings.HasPrefix(c.Client, store.NameKey("")) { // a name stays reserved for its user
+			left = append(left, c.Client)
+		}
 	}
 	return left
 }

@@ -210,6 +210,7 @@ type message struct {
 	via      *connection // the connection that first carried it
 	sent     span        // from the first transmission to the last
 	copies   int         // the number of transmissions
+	users    []string    // the user of each
 	answered instant
 	code     mqtt.ReasonCode
 

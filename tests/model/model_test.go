@@ -124,7 +124,8 @@ func shortScripts() (paths []string) {
 		backlog-behind-qos2 bridge-retained-after-crash clock-steps commands-standalone compaction-during-burst
 		crash-after-rebuild delayed-order diagnose-clients disk-errors-end disk-quota edit-keeps-backlog
 		event-will-after-power-loss expired-and-deleted export-after-promotion full-disk-will group-member-denied
-		handler-counts-expired import-pending-retained lenient-copies lenient-full-disk lost-clients-expire
+		handler-counts-expired heir-cluster heir-standalone import-pending-retained
+		lenient-copies lenient-full-disk lost-clients-expire
 		member-without-grant memory-short mixed-qos-order replay-by-new-holder restore-keeps-revocations
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
 		programs-standalone programs-storm purge queue-limit-disk repair-keeps-intact-messages

@@ -264,11 +264,11 @@ func (o *oracle) checkSuback(sub *subscription) {
 // checkPublishers requires that stored messages name the client that sent them.
 func (o *oracle) checkPublishers(s *site) {
 	for _, l := range s.listed {
-		client, user := l.message.from.name, l.message.from.name
+		client := l.message.from.name
 		if client == "operator" {
-			client, user = "", ""
+			client = ""
 		}
-		if l.message.from.site == s && !l.message.recurs && (l.client != client || l.user != user) {
+		if l.message.from.site == s && !l.message.recurs && (l.client != client || !l.message.mayHaveUser(l.user)) {
 			o.report("wrong publisher", "%v is listed with the client %q and the user %q", l.message, l.client, l.user)
 		}
 	}

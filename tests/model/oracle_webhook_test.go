@@ -102,7 +102,7 @@ func (o *oracle) checkPosting(c *consumer, p *posting) {
 	case m.recurs: // the copy may come from the bridge
 	// On RocketMQ, the retained message for a new filter may lack its publisher.
 	case m.retain && c.kind == handlerKind && m.from.site.clustered && p.ClientID == "":
-	case p.ClientID != publisher || p.Username != publisher:
+	case p.ClientID != publisher || !m.mayHaveUser(p.Username):
 		o.report("wrong publisher", "%v was posted with the client %q and the user %q", m, p.ClientID, p.Username)
 	// The start of the store's clock and each timestamp are both truncated to milliseconds.
 	case c.kind == webhookKind && (p.stored+2*time.Millisecond < m.sent.from || p.stored > storedBy+time.Millisecond):

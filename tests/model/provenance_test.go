@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,9 +66,10 @@ func (o *oracle) checkProvenance(s *session) {
 	}
 	site := s.device.site
 	for _, d := range s.deliveries {
-		m, want := d.message, fmt.Sprintf("%[1]s %[1]s ", d.message.from.name)
-		if m.from.name == "operator" {
-			want = ""
+		m := d.message
+		isRight := slices.ContainsFunc(m.users, func(user string) bool { return d.names == strings.TrimSpace(m.from.name+" "+user)+" " })
+		if m.users == nil {
+			isRight = d.names == strings.TrimPrefix(fmt.Sprintf("%[1]s %[1]s ", m.from.name), "operator operator ")
 		}
 		imported := site.migrations.overlaps(span{m.sent.from, d.sent.to})
 		// The option ends with its subscription, although deliveries that have started continue.
@@ -79,7 +81,7 @@ func (o *oracle) checkProvenance(s *session) {
 		case strings.Contains(d.names, "forged"):
 			o.report("forged publisher delivered", "%s received %v from %q", s.device.name, m, d.names)
 		case d.names == "" && ((ended && d.stored == never) || replaced):
-		case m.from.site == site && !m.recurs && d.names != want:
+		case m.from.site == site && !m.recurs && !isRight:
 			o.report("wrong publisher delivered", "%s received %v from %q", s.device.name, m, d.names)
 		case !imported && !m.publishedAt(site).widen(time.Second).overlaps(at(d.stored)):
 			o.report("wrong store time", "%s received %v with the time %v", s.device.name, m, d.stored)

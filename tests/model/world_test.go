@@ -113,14 +113,15 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
 //	client NAME [version=3|4|5] [expiry=SECONDS] [window=N] [maxPacket=SIZE] [noLocal] [site=N]
-//	      [stored] [lost]
+//	      [stored] [lost] [former=user|anonymous]
 //	program NAME [version=4] [newIDs] [givesUp] [persistent] [retryMs=N] [node=N] [count=N]
 //
 // With nodes, the broker runs on RocketMQ. spread then puts the system logs on the brokers that
 // have the messages, and pinned sets queueFailover=never. With remotes, the broker has a bridge
 // with that many addresses, whose links carry rate bytes per second. The keys are the ones in
 // docs/reference/configuration.md. A client with the option stored logs in as a stored user, and
-// one with the option lost does not return at the end.
+// one with the option lost does not return at the end. One with the option former has another login
+// until it connects with the option own.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
@@ -164,7 +165,10 @@ func (w *world) addClient(s step) {
 	} else if d.expiry > 0 {
 		d.expiry = 30 * day // maxSessionExpiry
 	}
-	c := &client{device: d, w: w, node: w.broker(s).nodes[0], stalled: never, neverReturns: s.has("lost")}
+	c := &client{device: d, w: w, node: w.broker(s).nodes[0], stalled: never, neverReturns: s.has("lost"), user: d.name}
+	if s.text("former") != "" {
+		c.user = formerUser(s)
+	}
 	w.devices, w.clients = append(w.devices, d), append(w.clients, c)
 }
 

@@ -64,6 +64,13 @@ type Deletion struct {
 	Recreated int64
 }
 
+// Disowns reports whether a session belongs to a former holder of a name that has been created
+// again. mark is the Version that its user had when it last used the session. A session without a
+// mark may also come from an import or from version 0.8, so it must be older than the name too.
+func (d Deletion) Disowns(mark, created int64) bool {
+	return d.Recreated != 0 && mark < d.Version && created <= d.Recreated
+}
+
 // LastDeletion returns the latest deletion of a name. l may be nil.
 func (l *List) LastDeletion(name string) Deletion {
 	if l == nil {
