@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -83,9 +84,8 @@ type Node struct {
 func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 	n := &Node{
 		cfg: cfg, log: log, control: control, problems: health.NewTracker(log), auth: newAuthenticators(), addrs: map[string]net.Addr{},
-		pressure: memory.Pressure{IsolateUsers: cfg.Quotas.IsolateUsers},
 	}
-	n.auth.host = control.Host
+	n.auth.host, n.pressure.Shares = control.Host, &n.auth.shares
 	if control.Memory != nil {
 		n.auth.limitedBy = cfg
 	}
@@ -184,7 +184,11 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("load sessions: %w", err)
 	}
-	n.users.OnRevoked(n.sessions.RecheckUser)
+	n.users.OnRevoked(func(name string) {
+		n.sessions.RecheckUser(name)
+		syncutil.Wake(n.auth.usersChanged)
+	})
+	n.updateShares()
 	n.server, err = server.New(n.serverOptions())
 	if err != nil {
 		return err
@@ -248,7 +252,7 @@ func (n *Node) sessionOptions() session.Options {
 		OrderedGroups: c.Prefixes.OrderedGroups,
 		QueuePrefix:   c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
-		Memory: &n.pressure, HasRoomFor: n.hasRoomFor, IsolateUsers: c.Quotas.IsolateUsers,
+		Memory: &n.pressure, HasRoomFor: n.hasRoomFor, IsolateUsers: c.Quotas.IsolateUsers, Shares: &n.auth.shares,
 
 		ServerReference: func() string { return n.latestConfig().Shutdown.ServerReference },
 		Limits: session.Limits{
@@ -319,7 +323,7 @@ func (n *Node) serverOptions() server.Options {
 		Handler:        handler{n.sessions},
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
-		IsolateUsers:   c.Quotas.IsolateUsers,
+		Shares:         &n.auth.shares,
 		ConnectTimeout: c.Connections.ConnectTimeout,
 		WebSocketPing:  config.NegativeIfNever(c.Connections.WebSocketPing),
 		ExplainWait:    func(e *mqtt.Error) *mqtt.Error { return n.sessions.ExplainWait(e) },

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -45,8 +46,8 @@ type Options struct {
 	// Linger is how long a client has, after that output is written, to read the last packets and
 	// close its socket [1 s].
 	Linger time.Duration
-	// IsolateUsers omits Linger while connections or memory are nearly used up.
-	IsolateUsers bool
+	// Shares omits Linger while connections or memory are nearly used up. It may be nil.
+	Shares *fair.Switch
 	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
 	FlushTimeout time.Duration
 	// WebSocketPing is how long both sides may be silent on a WebSocket that may have come through

@@ -47,7 +47,7 @@ func (c *conn) Pool() *limit.Pool { return c.l.pool }
 // longer counts against a user, so a device could otherwise fill the others' room with sockets that
 // were refused.
 func (s *Server) mayLinger(c *conn) bool {
-	if !s.opts.IsolateUsers || c.overLimit {
+	if !s.opts.Shares.IsOn() || c.overLimit {
 		return true
 	}
 	isCrowded := func(open, most int) bool { return most > 0 && open > most*9/10 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
@@ -35,8 +36,9 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
-	// IsolateUsers limits each user to its share of the resources (quota.go), and keeps a client ID
-	// with its user (owner_rule.go).
+	// Shares limits each user to its share of the resources (quota.go). It may be nil.
+	Shares *fair.Switch
+	// IsolateUsers keeps a client ID with its user (owner_rule.go).
 	IsolateUsers bool
 	// Users holds the stored users, whose client IDs IsolateUsers protects like those of the
 	// password files in Chains. It may be nil.

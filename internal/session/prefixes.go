@@ -25,7 +25,7 @@ const malformedDelay = "the topic does not have the form $delayed/SECONDS/TOPIC"
 func (e *env) newScheduler() *delayed.Scheduler {
 	return delayed.New(delayed.Options{
 		Store: e.opts.Store, Log: e.log, Limits: e.opts.DelayedLimits, Now: e.opts.Now, Clock: e.opts.Clock, Stop: e.stop,
-		LeaveRetained: !e.opts.Capabilities.Retain && e.opts.Store.Clustered(), IsolateUsers: e.opts.IsolateUsers,
+		LeaveRetained: !e.opts.Capabilities.Retain && e.opts.Store.Clustered(), Shares: e.opts.Shares,
 		BatchBytes: e.opts.Limits.BatchBytes,
 		IsBanned: func(client, user string) bool {
 			return e.opts.Bans != nil && e.opts.Bans.Check(client, user, netip.Addr{}) != nil

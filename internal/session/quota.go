@@ -27,7 +27,7 @@ func (c *Client) countConnection(other *Client) *mqtt.Error {
 // its share. stored is the session with the client's ID, or nil.
 func (c *Client) needsSessionShare(p *mqtt.Connect, stored *store.Session) bool {
 	isCounted := stored != nil && stored.Expiry != 0 && stored.Principal == c.principal
-	return c.m.opts.IsolateUsers && c.m.opts.Limits.expiry(p.SessionExpiry) != 0 && !isCounted
+	return c.m.opts.Shares.IsOn() && c.m.opts.Limits.expiry(p.SessionExpiry) != 0 && !isCounted
 }
 
 // checkSessionLimit returns an error if there is no room for the session that p asks for.

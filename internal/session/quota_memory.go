@@ -8,8 +8,10 @@ import (
 
 // This file counts the estimated memory of a client against its user. See docs/design/isolation.md.
 
+// The share compares these estimates with memory that is really free, so a margin on top of them
+// would come out of the user's 80%.
 const (
-	idleConnectionSize = 3 << 10
+	idleConnectionSize = 1792
 	tlsSize            = 6 << 10 // in addition
 	chargeUnit         = 64      // of Client.charged, which has only 32 bits
 )
@@ -65,7 +67,7 @@ func (c *Client) admitMemory(p *mqtt.Connect, stored *store.Session, w *store.Wi
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	growth := (size/chargeUnit - int64(c.charged.Load())) * chargeUnit
-	if err := c.policy.memory.CheckShare(c.principal, growth); err != nil && !c.policy.memory.HoldsLittle(c.principal) {
+	if err := c.policy.memory.CheckConnection(c.principal, growth); err != nil {
 		return c.shortOfMemory(mqtt.ServerBusy, err)
 	}
 	c.chargeMemory(size)

@@ -24,7 +24,7 @@ func New(opts Options) (*Manager, error) {
 	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
-	m.connections.IsolateUsers = opts.IsolateUsers
+	m.connections.Shares = opts.Shares
 	m.stats.Dropped.Trace = m.traceDrop
 	m.commands.receipts.Append, m.commands.receipts.Dropped = opts.Store.Append, &m.stats.Commands.ReceiptsDropped
 	m.policies = newPolicies(&opts)

@@ -33,7 +33,7 @@ const fewSubscriptions = 8
 // not matter, because a trie has at most two nodes per filter.
 func subscriptionSize(name string) int64 {
 	const (
-		plain = 768  // with its start positions, and its entries in the set, router and index
+		plain = 512  // with its start positions, and its entries in the set, router and index
 		nodes = 384  // of the tries in the router and the index, which also copy the text
 		group = 2048 // of a shared subscription, whose name is another copy
 	)

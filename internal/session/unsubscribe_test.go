@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -170,7 +171,7 @@ func TestEndedFiltersWhileMemoryIsShort(t *testing.T) {
 // A user beyond its share of the memory keeps only a few ended filters, and loses nothing.
 func TestEndedFiltersBeyondMemoryShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, func(b *broker) { b.pressure.IsolateUsers = true })
+		b := newBroker(t, func(b *broker) { b.pressure.Shares = fair.On() })
 		pub, _ := b.connect(mqtt.V5, "pub")
 		sub, _ := b.connect(mqtt.V5, "sub", as("sub"), keep)
 		sub.full.Store(true)

@@ -4,7 +4,11 @@
 // divides the free memory among the users (users.go), and names large connections (large.go).
 package memory
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+)
 
 // Level says how close the process is to its limit. Each level includes the measures of the levels
 // below it.
@@ -23,8 +27,9 @@ const shrunkParts = 4
 
 // Pressure holds the current level. It is safe for concurrent use. A nil Pressure is always Normal.
 type Pressure struct {
-	// IsolateUsers limits each user to its share of the memory. It must be set before any use.
-	IsolateUsers bool
+	// Shares limits each user to its share of the memory. It may be nil, and must be set before any
+	// use.
+	Shares *fair.Switch
 	// Transient returns the bytes that are in use but do not count as taken for the shares, such as
 	// packets and caches that can shrink. It may be nil, and must be set before Watch.
 	Transient func() int64

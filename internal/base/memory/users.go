@@ -21,11 +21,11 @@ const (
 	storeParts = 6
 )
 
-// userMemory divides the memory below the level Slow among the users.
+// userMemory divides the memory below the level Refuse among the users.
 type userMemory struct {
 	usage   fair.Usage
 	large   largeConnections
-	ceiling atomic.Int64 // the use at which Slow ends, or 0 if nobody watches the memory
+	ceiling atomic.Int64 // the use at which Refuse begins, or 0 if nobody watches the memory
 	rest    atomic.Int64 // the lasting use that counts against no user
 
 	// Only Watch uses the remaining fields.
@@ -72,9 +72,10 @@ func (p *Pressure) sample(meter Meter, fresh bool) (used int64) {
 }
 
 // isDoubtful reports whether a sample differs so much from the prediction that a fresh one is due.
+// The tolerance is less than the fifth of the free memory that one user leaves.
 func (u *userMemory) isDoubtful(used int64) bool {
 	predicted := u.rest.Load() + u.transient + u.usage.Total()
-	return max(used-predicted, predicted-used) > u.free()/4
+	return max(used-predicted, predicted-used) > u.free()/8
 }
 
 func (u *userMemory) free() int64 {
@@ -92,7 +93,7 @@ func (p *Pressure) Charge(user, client string, from, to int64) {
 
 // CheckShare returns an error that wraps fair.ErrShare if a user may not take n more bytes.
 func (p *Pressure) CheckShare(user string, n int64) error {
-	if p == nil || !p.IsolateUsers || p.users.ceiling.Load() == 0 {
+	if p == nil || !p.Shares.IsOn() || p.users.ceiling.Load() == 0 {
 		return nil
 	}
 	return p.users.usage.Check(user, n, p.users.free())
@@ -102,9 +103,14 @@ func (p *Pressure) CheckShare(user string, n int64) error {
 // ordinary devices must not be refused for that before the level Refuse.
 func (u *userMemory) little() int64 { return u.ceiling.Load() / 512 }
 
-// HoldsLittle reports whether a user holds a negligible part of the memory.
-func (p *Pressure) HoldsLittle(user string) bool {
-	return p == nil || p.users.usage.Held(user) <= p.users.little()
+// CheckConnection is CheckShare for a connection that adds n bytes. It leaves a little of the share
+// for subscriptions, because a device retries a refused connection, but many ignore a refused
+// subscription. A user that holds a negligible part of the memory may always connect.
+func (p *Pressure) CheckConnection(user string, n int64) error {
+	if p == nil || n <= 0 || !p.Shares.IsOn() || p.users.usage.Held(user) <= p.users.little() {
+		return nil
+	}
+	return p.CheckShare(user, n+p.users.little())
 }
 
 // LargestUser returns the user that holds most memory, unless it has too little to explain a

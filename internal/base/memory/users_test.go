@@ -5,12 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 )
 
 // The meter of this test shows a change only after a forced collection.
 func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := Pressure{IsolateUsers: true}
+		p := Pressure{Shares: fair.On()}
 		var used atomic.Int64
 		used.Store(25 * mib)
 		collected := used.Load()
@@ -38,17 +40,21 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 				t.Fatalf("%s got %d MiB, want %d", user, got, want)
 			}
 		}
-		expectShare("pump", 40)
-		take("pump", -40)
-		expectShare("pump", 40)
-		expectShare("valve", 8)
+		const share = (refusePercent - 25) * 4 / 5
+		expectShare("pump", share)
+		take("pump", -held["pump"]/mib)
+		expectShare("pump", share)
 		if p.Level() >= Slow || p.LargestUser().User != "pump" {
 			t.Errorf("level %d, and %v", p.Level(), p.LargestUser())
+		}
+		expectShare("valve", 10)
+		if p.Level() >= Refuse {
+			t.Error("two users have made the node refuse all others")
 		}
 
 		used.Add(10 * mib)
 		time.Sleep(3 * time.Second)
-		if err := p.CheckShare("meter", 10<<10); err != nil || p.Level() != Slow {
+		if err := p.CheckShare("meter", 10<<10); err != nil || p.Level() != Refuse {
 			t.Errorf("at level %d, an ordinary device got %v", p.Level(), err)
 		}
 	})
@@ -60,9 +66,9 @@ func TestShareCountsOnlyWhatLasts(t *testing.T) {
 		transient   bool
 		least, most int64 // the share
 	}{
-		"endless traffic":      {extra: func(s int64) int64 { return 20 + s%3*10 }, least: 40, most: 40},
-		"buffers and caches":   {extra: func(int64) int64 { return 40 }, transient: true, least: 40, most: 40},
-		"a large list of bans": {extra: func(int64) int64 { return 40 }, least: 8, most: 12},
+		"endless traffic":      {extra: func(s int64) int64 { return 20 + s%3*10 }, least: 50, most: 50},
+		"buffers and caches":   {extra: func(int64) int64 { return 40 }, transient: true, least: 50, most: 50},
+		"a large list of bans": {extra: func(int64) int64 { return 40 }, least: 18, most: 22},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -73,7 +79,7 @@ func TestShareCountsOnlyWhatLasts(t *testing.T) {
 					}
 					return 0
 				}
-				p := Pressure{IsolateUsers: true}
+				p := Pressure{Shares: fair.On()}
 				if c.transient {
 					p.Transient = extra
 				}
@@ -94,7 +100,7 @@ func TestShareCountsOnlyWhatLasts(t *testing.T) {
 // A persistent session's subscriptions also take memory in the store, which no estimate includes.
 func TestShareIncludesWhatGrowthCauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := Pressure{IsolateUsers: true}
+		p := Pressure{Shares: fair.On()}
 		var held atomic.Int64
 		meter := func(bool) int64 { return 25*mib + held.Load() + min(held.Load(), 12*mib) }
 		go p.Watch(t.Context(), 100*mib, meter, func(Level, Level, int64) {})
@@ -102,8 +108,20 @@ func TestShareIncludesWhatGrowthCauses(t *testing.T) {
 			p.Charge("pump", "id", held.Load(), held.Add(mib))
 		}
 		time.Sleep(time.Second)
-		if p.Level() >= Slow || held.Load() < 28*mib || held.Load() > 32*mib {
+		if p.Level() >= Slow || held.Load() < 38*mib || held.Load() > 42*mib {
 			t.Errorf("the user holds %d MiB, and the level is %d", held.Load()/mib, p.Level())
 		}
 	})
+}
+
+func TestConnectionsLeaveRoomForSubscriptions(t *testing.T) {
+	p := Pressure{Shares: fair.On()}
+	p.users.ceiling.Store(30 * mib)
+	const connection, subscriptions = 2 << 10, 40 << 10
+	for p.CheckConnection("fleet", connection) == nil {
+		p.Charge("fleet", "id", 0, connection)
+	}
+	if held, err := p.users.usage.Held("fleet"), p.CheckShare("fleet", subscriptions); err != nil || held < 30*mib*79/100 {
+		t.Errorf("the fleet holds %d bytes, and its last device gets %v", held, err)
+	}
 }

@@ -64,7 +64,7 @@ func Process(fresh bool) int64 {
 func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
 	var lastHigh, lastPeak, nextFresh time.Time
 	var percent int64
-	isDoubtful := p.IsolateUsers
+	isDoubtful := p.Shares.IsOn()
 	for {
 		// A broker that refuses work allocates little, so no collection might show that the cause
 		// is gone. Forced collections take at most a twentieth of the time.
@@ -74,8 +74,8 @@ func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed f
 		if fresh {
 			nextFresh = now.Add(max(time.Second, 20*time.Since(now)))
 		}
-		p.users.ceiling.Store(heap * (slowPercent - hysteresis) / 100) // the rest is known now
-		isDoubtful = p.IsolateUsers && p.users.isDoubtful(used)
+		p.users.ceiling.Store(heap * refusePercent / 100) // the rest is known now
+		isDoubtful = p.Shares.IsOn() && p.users.isDoubtful(used)
 
 		previous := percent
 		percent = 100 * used / heap

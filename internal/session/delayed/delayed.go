@@ -36,8 +36,8 @@ type Options struct {
 	Limits Limits
 	// BatchBytes limits the messages that are being written. The default is 8 MiB.
 	BatchBytes int64
-	// IsolateUsers limits each user to its share of Limits.
-	IsolateUsers bool
+	// Shares limits each user to its share of Limits. It may be nil.
+	Shares *fair.Switch
 	// Now is the store's time, to which Clock converts the timestamps in topics.
 	Now   func() time.Time
 	Clock *store.Clock
@@ -133,7 +133,7 @@ var ErrTooLarge = errors.New("the message is larger than maxDelayedBytes")
 func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
 	d.Sequence = s.sequence.Add(1)
 	w := &write{s: s, user: fair.Nobody, size: d.Size(), done: done}
-	if s.opts.IsolateUsers {
+	if s.opts.Shares.IsOn() {
 		w.user = d.Holder()
 	}
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -36,8 +37,8 @@ type Connections struct {
 	// MaxFailures is the number of consecutive authentication failures after which attempts are
 	// throttled; see failures.go. Zero means no limit.
 	MaxFailures int
-	// IsolateUsers limits each user to its share of a Pool.
-	IsolateUsers bool
+	// Shares limits each user to its share of a Pool. It may be nil.
+	Shares *fair.Switch
 
 	mu        sync.Mutex
 	addresses map[netip.Addr]*usage

@@ -30,7 +30,7 @@ func (p *Pool) within(other *Pool) bool { return p != nil && (p == other || p.Pa
 func (g *Connections) Join(c, old Client) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for p := c.Pool; p != nil && g.IsolateUsers; p = p.Parent {
+	for p := c.Pool; p != nil && g.Shares.IsOn(); p = p.Parent {
 		if old.Pool.within(p) && old.Slot.joined {
 			continue
 		}
