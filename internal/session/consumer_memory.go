@@ -49,8 +49,10 @@ func (c *Consumer) IsOverdrawn() bool {
 func (c *Consumer) keep(d *Delivery, share int, replayed bool) bool {
 	d.cost = len(d.Topic) + d.Publisher.Size() + DeliveryOverhead
 	switch {
-	case d.content <= share/2 || replayed:
+	case d.content <= share/2:
 		d.Record, d.cost = d.Clone(), d.cost+d.content
+	case replayed: // all consumers share the store's copy
+		d.Record, d.cost = d.Keep(), d.cost+d.content
 	case d.DeliveryQoS > 0:
 		d.unload()
 		d.cost += share / 4 // so that the session does not read a whole window of them in vain

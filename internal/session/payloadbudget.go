@@ -27,6 +27,8 @@ type payloadBudget struct {
 	held    map[store.Position]*heldPayload
 	waiting []*link // in order of arrival, except for reverse
 	needs   map[*link]int64
+	// wanted holds the payload that each client waits for, if that is larger than a page.
+	wanted map[*link]store.Position
 
 	reversedAt time.Time // see reverse
 }
@@ -43,14 +45,46 @@ func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force b
 	if h == nil {
 		if !force && b.used > 0 && b.used+size > c.env.opts.Limits.CatchUpBytes {
 			b.waitLocked(c, size)
+			if size > cursor.PageBytes {
+				b.wantLocked(c, at)
+			}
 			return nil, false
 		}
 		h = &heldPayload{bytes: payload}
 		b.held[at] = h
 		b.used += size
+		if size > cursor.PageBytes {
+			b.wakeSharersLocked(at)
+		}
 	}
 	h.holders++
 	return h.bytes, true
+}
+
+func (b *payloadBudget) wantLocked(c *link, at store.Position) {
+	if b.wanted == nil {
+		b.wanted = map[*link]store.Position{}
+	}
+	b.wanted[c] = at
+}
+
+// wakeSharersLocked schedules the clients that wait for a payload which is now held, because they
+// need no room of their own. A fleet would otherwise get a firmware image one device at a time.
+func (b *payloadBudget) wakeSharersLocked(at store.Position) {
+	b.waiting = slices.DeleteFunc(b.waiting, func(c *link) bool {
+		if wanted, found := b.wanted[c]; !found || wanted != at {
+			return false
+		}
+		b.wakeLocked(c)
+		return true
+	})
+}
+
+// wakeLocked schedules a client that the caller removes from b.waiting.
+func (b *payloadBudget) wakeLocked(c *link) {
+	delete(b.needs, c)
+	delete(b.wanted, c)
+	c.schedule()
 }
 
 // release undoes one call of hold for each position.
@@ -131,7 +165,6 @@ func (e *env) wakePayloadWaiters() {
 		}
 		b.waiting[0] = nil
 		b.waiting = b.waiting[1:]
-		delete(b.needs, c)
-		c.schedule()
+		b.wakeLocked(c)
 	}
 }

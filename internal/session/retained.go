@@ -242,7 +242,7 @@ func (rd *retainedDelivery) replayAll() bool {
 		came := rd.findLiveStartOfNewQueues(r, recs)
 		rd.resolveCursors(r.sub, recs)
 		rd.mu.Lock()
-		r.recs, r.readAt, r.after, r.read = recs, readAt, next, next == ""
+		r.recs, r.readAt, r.before, r.after, r.read = recs, readAt, r.after, next, next == ""
 		r.liveFrom = append(r.liveFrom, came...)
 		rd.mu.Unlock()
 	}
@@ -301,11 +301,15 @@ func (rd *retainedDelivery) sendPageLocked(r *replay) bool {
 	defer rd.endOutputLocked()
 	for len(r.recs) > 0 && !r.sub.Ended {
 		read := rd.out.authz.checkFirstReadLocked(r.recs)
-		if !rd.out.hasWindowRoomLocked() || read == readPending {
+		// An ordinary page may exceed the budget, because it is already in memory. A message that
+		// exceeds a page has been read alone, and is read again if it has to wait.
+		isOversized := len(r.recs) == 1 && r.lateTopic == "" && heldSize(&r.recs[0]) > cursor.PageBytes
+		if !rd.out.hasWindowRoomLocked() || read == readPending || !rd.out.holdPayloadLocked(&r.recs[0], !isOversized) {
+			if isOversized {
+				r.recs, r.after, r.read = nil, r.before, false
+			}
 			return false
 		}
-		// exceed the budget if necessary, because the page is already in memory
-		rd.out.holdPayloadLocked(&r.recs[0], true)
 		rd.sendRetainedLocked(r, &r.recs[0], read)
 		rd.out.releasePayloadsLocked()
 		r.recs = r.recs[1:]

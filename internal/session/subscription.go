@@ -123,6 +123,7 @@ type replay struct {
 	liveFrom []store.Position // messages at or after these positions arrive through live delivery
 	begun    bool             // reading has started
 	after    string           // the pagination token for FindRetained
+	before   string           // the token with which recs was read
 	read     bool             // the last page has been read
 	late     bool             // a late message that follows the first replay; see retained_late.go
 	recs     []store.Record
