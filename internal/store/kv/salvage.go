@@ -31,7 +31,7 @@ type Remains struct {
 type TableRemains struct {
 	Path   string
 	Gaps   []Gap
-	Bulk   int64  // the number of intact bulk keys
+	Bulk   int64  // the number of intact bulk keys, without those that continue a value
 	Sample []byte // the start of the value of one of them
 
 	first  []byte
@@ -185,12 +185,16 @@ func (t *TableRemains) addIntactBlock(h block.Handle, entries []entry, bulk byte
 	}
 
 	for _, e := range entries {
-		if hasPrefix(e.key, bulk) && e.isSet() {
+		if hasPrefix(e.key, bulk) && e.isSet() && len(e.key) <= bulkKeySize {
 			t.Bulk++
 			t.Sample = append(t.Sample[:0], e.value[:min(len(e.value), sampleSize)]...)
 		}
 	}
 }
+
+// bulkKeySize is the size of a prefix and a number. A longer bulk key holds a part of the value
+// that begins under such a key.
+const bulkKeySize = 9
 
 func hasPrefix(key []byte, first byte) bool { return len(key) > 0 && key[0] == first }
 

@@ -37,6 +37,9 @@ func (s *Store) awaitRoomLocked(class space.Class, n, inView int, c *charge) (*b
 		case space.Go:
 			b.reserved, b.viewBytes = b.reserved+reserved, b.viewBytes+r.View
 			s.shares.grown += r.Cost()
+			if s.isOversized(n) {
+				s.hasOversized, b.hasOversized = true, true
+			}
 			if s.checkpoint.body != nil {
 				s.addCheckpointLocked()
 			}

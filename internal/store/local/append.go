@@ -252,8 +252,13 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 			return nil, s.refuse
 		}
 		b := s.pending
-		fits := int64(b.size+n) <= s.opts.BatchBytes && len(b.items) < maxPendingItems
-		if fits || len(b.items) == 0 { // a record that fits into no batch gets one to itself
+		fits := int64(b.size+n) <= s.opts.BatchBytes || len(b.items) == 0
+		// A large record that fits into no batch joins any. Only one is in flight, because the
+		// stages of the pipeline would otherwise hold five.
+		if s.isOversized(n) {
+			fits = !s.hasOversized
+		}
+		if fits && len(b.items) < maxPendingItems {
 			return b, nil
 		}
 
@@ -265,6 +270,8 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 		s.room.Wait()
 	}
 }
+
+func (s *Store) isOversized(n int) bool { return int64(n) > max(s.opts.BatchBytes, largeRecord) }
 
 // assignOffsetsLocked allocates offsets for the next n records of b, and returns the first.
 func (s *Store) assignOffsetsLocked(b *batch, n int) int64 {

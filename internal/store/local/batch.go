@@ -35,7 +35,7 @@ type batch struct {
 	viewBytes int64
 	reserved  space.Reservation
 
-	hasPublisher bool // a record needs a segment of version 3
+	hasOversized bool // a record exceeds Options.BatchBytes
 
 	// The committer sets this field and the next two. Every record below the offset in durable has
 	// been synced.
@@ -64,7 +64,6 @@ func affectsView(kind, flags byte) bool {
 func (b *batch) add(rec []byte, done store.Completion, token uint64) {
 	b.items = append(b.items, item{done: done, token: token, count: 1, rec: rec})
 	b.size += len(rec)
-	b.hasPublisher = b.hasPublisher || rec[offKind]&kindHasPublisher != 0
 	if affectsView(rec[offKind]&^kindHasPublisher, rec[offFlags]) {
 		b.views++
 	}

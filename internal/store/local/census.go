@@ -171,7 +171,7 @@ func (r *reclaimer) countInView(c *census) error {
 	}
 	err := kv.Each(r.view.db, []byte{keyRetained}, func(_, value []byte) error {
 		_, p, _ := parseStored(value, r.kept.salt) // a damaged message counts against nobody
-		return add(p.rec.Publisher, int64(len(value)+2*len(p.rec.Topic)))
+		return add(p.rec.Publisher, storedSize(value)+int64(2*len(p.rec.Topic)))
 	})
 	if messages, _ := r.log.CountDelayed(); err != nil || messages == 0 {
 		return err

@@ -227,9 +227,8 @@ func (s *Store) needsRoll(b *batch) bool {
 	hasRecords := size > segmentHeader
 	overflows := size+int64(b.size) > s.ledger.Sizes().Segment
 
-	// The new segment makes older releases refuse the log before they misread a record. The old
-	// segment is never empty, because it has the start record of this run.
-	upgrades := b.hasPublisher && s.writer.segment.version < segmentVersion
+	// The new segment makes older releases refuse the directory before they misread it.
+	upgrades := s.writer.segment.version < segmentVersion
 	return hasRecords && (overflows || s.isOld() || upgrades)
 }
 
@@ -251,6 +250,12 @@ func (s *Store) finishBatch(b *batch) {
 
 // publishBatch acknowledges and delivers a batch that is visible or has failed, and recycles it.
 func (s *Store) publishBatch(b *batch) {
+	if b.hasOversized { // first, because a completion may append the next one
+		s.mu.Lock()
+		s.hasOversized = false
+		s.room.Broadcast()
+		s.mu.Unlock()
+	}
 	s.complete(b)
 	if b.err == nil {
 		s.deliverOrQueue(b)
@@ -279,6 +284,7 @@ func (s *Store) makeVisible(b *batch) error {
 
 	s.view.appliedBytes.Add(b.viewBytes)
 	s.recent.add(b)
+	s.large.rememberBatch(b)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)
 	s.onVisible.wakeWaiters()

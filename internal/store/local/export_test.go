@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // RaiseFloor stores the floor that version 0.3 chose when all kept messages were in flight.
@@ -29,4 +30,17 @@ func MeasureView(o Options) (total, copied int64, err error) {
 		return nil
 	})
 	return v.bytes, copied, err
+}
+
+// MeasureValues returns the size of the largest value in the view, and the total size of the
+// fragments of retained messages.
+func (s *Store) MeasureValues() (largest, fragments int, err error) {
+	err = kv.Range(s.view.db, nil, nil, func(key, value []byte) error {
+		largest = max(largest, len(value))
+		if key[0] == keyFragment {
+			fragments += len(value)
+		}
+		return nil
+	})
+	return largest, fragments, err
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
@@ -120,8 +122,8 @@ func (s *Store) removeDroppedSegments() error {
 }
 
 // each calls f for each kept record with an offset in [from, end), until f returns an error.
-// kv.Stop ends the iteration without an error. For a record with a bad checksum, each calls the
-// damaged callback instead of f.
+// kv.Stop ends the iteration without an error. A large record is passed as its stub. For a record
+// with a bad checksum, each calls the damaged callback instead of f.
 func (m *keptMessages) each(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
 	m.mu.RLock()
 	it, err := m.view.db.NewIter(&pebble.IterOptions{LowerBound: keptKey(from), UpperBound: keptKey(end)})
@@ -129,14 +131,27 @@ func (m *keptMessages) each(from, end int64, f func(h *header, value []byte) err
 	if err != nil {
 		return err
 	}
-	return kv.Scan(it, func(key, value []byte) error {
-		h, ok := parseHeader(value, m.salt)
-		if !ok || !h.bodyOK(value[recordHeader:], m.salt) {
-			at, _ := view.SplitNumber(key)
-			return damaged(at)
+
+	var pacer memory.Pacer // see kv.Scan
+	for more := it.First(); more && err == nil; {
+		offset, fragment := view.SplitNumber(it.Key())
+		if len(fragment) > 0 {
+			more = it.SeekGE(keptKey(offset + 1))
+			continue
 		}
-		return f(&h, value)
-	})
+		var value []byte
+		value, err = it.ValueAndErr()
+		pacer.Add(len(value))
+		switch h, ok := parseHeader(value, m.salt); {
+		case err != nil:
+		case ok && h.storedBodyOK(value[recordHeader:], m.salt):
+			err = f(&h, value)
+		default:
+			err = damaged(offset)
+		}
+		more = err == nil && it.Next()
+	}
+	return errors.Join(ignore(err, kv.Stop), it.Close())
 }
 
 // skipDamaged logs a corrupt kept message and continues. It is used in searches, and when deleting
@@ -161,15 +176,26 @@ func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) ([]stor
 func (r *reader) readKept(part index.Range) (next int64, err error) {
 	next = part.From
 	stopped := false
+	var stub *header
+	damaged := func(offset int64) error {
+		if len(r.recs) == 0 {
+			next = offset + 1
+		}
+		return fmt.Errorf("checksum mismatch in the message at offset %d: %w", offset, store.ErrCorrupt)
+	}
 	err = r.s.kept.each(part.From, part.To, func(h *header, value []byte) error {
 		next = h.offset
-		stopped = r.budget <= 0 || !r.fits(len(value))
+		stopped = r.budget <= 0 || !r.fits(int(h.size()))
 		if stopped {
 			return kv.Stop
 		}
 		r.budget -= int64(len(value))
 		if r.wants(messageTopic(h, value[recordHeader:])) {
-			rec, err := r.s.storedRecord(value)
+			if h.isStub(value[recordHeader:]) {
+				stub = h
+				return kv.Stop
+			}
+			rec, _, err := r.s.recordIn(keyKept, bytes.Clone(value))
 			if err != nil {
 				return err
 			}
@@ -178,37 +204,55 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 		}
 		next = h.offset + 1
 		return nil
-	}, func(offset int64) error {
-		if len(r.recs) == 0 {
-			next = offset + 1
-		}
-		return fmt.Errorf("checksum mismatch in the message at offset %d: %w", offset, store.ErrCorrupt)
-	})
-	if err != nil || stopped {
+	}, damaged)
+	switch {
+	case err != nil || stopped:
 		return next, err
+	case stub == nil:
+		return part.To, nil
 	}
-	return part.To, nil
+
+	rec, err := r.s.view.loadRecord(keyKept, stub)
+	switch {
+	case errors.Is(err, errRemoved): // as if the read had begun a moment later
+	case errors.Is(err, errStored):
+		err = damaged(stub.offset)
+		return next, err
+	case err != nil:
+		return next, err
+	default:
+		r.left -= recordWeight + int(stub.size())
+		r.recs = append(r.recs, rec)
+	}
+	return stub.offset + 1, nil
 }
 
 // getKept returns the kept message at offset, and whether it exists.
 func (s *Store) getKept(offset int64) (rec store.Record, found bool, err error) {
 	s.kept.mu.RLock()
-	defer s.kept.mu.RUnlock()
-	return s.recordAt(keptKey(offset))
-}
-
-// recordAt returns the record that is stored in the view under key, and whether it exists.
-func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
-	value, done, err := s.view.db.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return rec, false, nil
-	}
+	value, err := kv.Get(s.view.db, keptKey(offset))
+	s.kept.mu.RUnlock()
 	if err != nil {
 		return rec, false, err
 	}
-	defer done.Close() //nolint:errcheck // cannot fail
-	rec, err = s.storedRecord(value)
-	return rec, err == nil, err
+	return s.recordIn(keyKept, value)
+}
+
+// recordIn returns the record in a copy of a value of the view, and whether it exists. value is nil
+// if it does not. kind is that of the record's fragments.
+func (s *Store) recordIn(kind byte, value []byte) (rec store.Record, found bool, err error) {
+	if value == nil {
+		return rec, false, nil
+	}
+	h, p, err := parseStored(value, s.salt)
+	switch {
+	case err != nil:
+	case h.isStub(value[recordHeader:]):
+		p.rec, err = s.view.loadRecord(kind, &h)
+	case !h.bodyOK(value[recordHeader:], s.salt):
+		err = errStored
+	}
+	return p.rec, err == nil, ignore(err, errRemoved)
 }
 
 // list returns the list of the kept messages in a range of offsets.

@@ -8,8 +8,10 @@ package local
 //	"m" topic         a retained message (retained.go)
 //	"n" first level   number of retained messages under that first-level topic
 //	"o" offset        topic of the retained message with that offset
+//	"p" offset pos    a fragment of a large retained message (fragments.go)
 //	"v" client ID     a will that is due and has left its session (wills.go)
 //	"x" offset        a pending message from a deleted segment (kept.go)
+//	"x" offset pos    a fragment of such a message
 //	"y"               summary of the "x" entries (keptState)
 //	"c"               how far the system clock is ahead of the store time (clock.go)
 const (
@@ -19,6 +21,7 @@ const (
 	keyRetained      = 'm'
 	keyRetainedCount = 'n'
 	keyRetainedAt    = 'o'
+	keyFragment      = 'p'
 	keyClock         = 'c'
 	keyDetachedWill  = 'v'
 	keyKept          = 'x'

@@ -30,6 +30,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -62,6 +63,10 @@ type Store struct {
 	refuse      error // if not nil, every append fails with this error
 	committing  bool  // a goroutine is using writer
 	closing     bool  // the committer exits once nothing is pending
+
+	// hasOversized is set while a record that exceeds Options.BatchBytes is on its way to the view.
+	// It is guarded by mu too.
+	hasOversized bool
 
 	tail   atomic.Int64 // offset of the next append; written with mu held
 	next   atomic.Int64 // every record below this offset is visible to readers
@@ -145,6 +150,7 @@ func Open(o Options) (*Store, error) {
 		stop:  make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
 	}
 	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
+	s.large.loading = semaphore.NewWeighted(maxLoading)
 	s.work.L, s.room.L, s.deliveries.room.L = &s.mu, &s.mu, &s.deliveries.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
@@ -264,7 +270,11 @@ func (s *Store) beginRun() error {
 		return err
 	}
 	s.hurry()
-	return w.Wait()
+	err := w.Wait()
+	if segs := s.allSegments(); segs[len(segs)-1].version < segmentVersion { // it was empty; see needsRoll
+		s.request(requestRoll)
+	}
+	return err
 }
 
 // Start implements store.Store. Events.OwnerChanged, GroupChanged and RetainedLate never occur,

@@ -36,8 +36,8 @@ type Options struct {
 	RecentBytes int64
 	// ViewBytes is the memory for the view's memtables and block cache. The default is 12 MiB.
 	ViewBytes int64
-	// BatchBytes limits the records that share one write. A larger record gets a batch to itself.
-	// The default and maximum is 2 MiB.
+	// BatchBytes limits the records that share one write. One larger record at a time may exceed
+	// it. The default and maximum is 2 MiB.
 	BatchBytes int64
 	// SurveyBytes is the memory for the readers whose pending messages one scan of the log finds.
 	// More readers take several scans. The default is 32 MiB.

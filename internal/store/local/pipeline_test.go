@@ -18,7 +18,8 @@ import (
 type stage int
 
 const (
-	logRead stage = iota
+	logRead      stage = iota
+	largeLogRead       // a read of more than 1 MiB, after the hook for logRead
 	logWrite
 	logSync
 	tableRead    // a read from the view
@@ -88,6 +89,11 @@ type hookedFile struct {
 func (f hookedFile) ReadAt(p []byte, at int64) (int, error) {
 	if err := f.hooks.run(f.read); err != nil {
 		return 0, err
+	}
+	if f.read == logRead && len(p) > 1<<20 {
+		if err := f.hooks.run(largeLogRead); err != nil {
+			return 0, err
+		}
 	}
 	return f.File.ReadAt(p, at)
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -134,9 +135,23 @@ func (r *reclaimer) copyMarked(lists []*recordList) error {
 				}
 				from = h.offset
 			}
-			value = append(append(value[:0], zeroBlock[:recordHeader]...), body...)
+			if h.isStub(body) { // it is kept already
+				var err error
+				body, err = r.view.loadBody(keyKept, h)
+				if errors.Is(err, errStored) {
+					return r.kept.skipDamaged(h.offset)
+				} else if err != nil {
+					return err
+				}
+			}
+
+			stub := stubOf(h, body)
+			value = append(append(value[:0], zeroBlock[:recordHeader]...), stub...)
 			h.put(value, r.kept.salt)
-			return table.Set(keptKey(h.offset), value)
+			if err := table.Set(keptKey(h.offset), value); err != nil || !h.isStub(stub) {
+				return err
+			}
+			return writeFragments(keyKept, h.offset, body, table.Set)
 		})
 		if err != nil {
 			return err

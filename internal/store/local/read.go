@@ -282,12 +282,15 @@ func (r *reader) readRecord(h *header) error {
 // readBody returns the body of the scanner's current record. Unless shared is true, the body is
 // valid only until r is used again.
 func (s *Store) readBody(r *scanner, h *header) (body []byte, shared bool, err error) {
-	if h.length >= largeRecord {
-		body, err = s.large.load(r, h)
-		return body, true, err
+	if !h.isLarge() {
+		body, err = r.body(h)
+		return body, false, err
 	}
-	body, err = r.body(h)
-	return body, false, err
+	body, err = s.large.load(h, func() ([]byte, error) { return r.ownBody(h) })
+	if err == nil {
+		r.skip(h)
+	}
+	return body, true, err
 }
 
 // Get implements store.Log. The error for a damaged record is both store.ErrCorrupt and

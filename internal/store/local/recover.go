@@ -100,6 +100,9 @@ func (s *Store) recoverLog(list segments) error {
 	// that the last batch of the previous run was synced.
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
+	if err := s.view.removeStrayFragments(); err != nil {
+		return err
+	}
 	if err := s.replay(list, t.offset); err != nil {
 		return err
 	}

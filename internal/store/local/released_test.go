@@ -112,36 +112,20 @@ func TestFormat4Opens(t *testing.T) {
 	}
 }
 
-// Older releases would deliver the publisher as part of the payload, but they refuse a log that has
-// a segment of version 3. Until the first message with a publisher, they can still open the log.
-func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
+// Older releases would misread the view, but they refuse a log that has a segment of version 4.
+func TestUpgradeStartsSegmentOfNewVersion(t *testing.T) {
 	dir := t.TempDir()
-	s := openSample(t, "testdata/format2", dir)
-	appendAndListVersions := func(by store.Publisher) (versions []byte) {
-		done := store.NewWaiter()
-		s.Append(&store.Message{Topic: "t", QoS: 1, Publisher: by}, done, 0)
-		testutil.Must(t, done.Wait())
-		segments, err := filepath.Glob(filepath.Join(dir, local.LogDir, "*.log"))
+	openSample(t, "testdata/format2", dir)
+	segments, err := filepath.Glob(filepath.Join(dir, local.LogDir, "*.log"))
+	testutil.Must(t, err)
+	var versions []byte
+	for _, path := range segments {
+		b, err := os.ReadFile(path)
 		testutil.Must(t, err)
-		for _, path := range segments {
-			b, err := os.ReadFile(path)
-			testutil.Must(t, err)
-			versions = append(versions, b[len("RMQTTLOG")])
-		}
-		return versions
+		versions = append(versions, b[len("RMQTTLOG")])
 	}
-	before := appendAndListVersions(store.Publisher{})
-
-	// The publisher need not be in the last record of its batch.
-	s.BeginBatch()
-	s.Append(&store.Message{Topic: "t", QoS: 1, Publisher: store.Publisher{Client: "c"}}, nil, 0)
-	s.Append(&store.Message{Topic: "t", QoS: 1}, nil, 0)
-	s.EndBatch(nil)
-	if got := appendAndListVersions(store.Publisher{}); string(got) != "\x02\x03" {
-		t.Errorf("the segments have the versions %v after a mixed batch", got)
-	}
-	if after := appendAndListVersions(store.Publisher{Client: "c"}); string(before) != "\x02" || string(after) != "\x02\x03" {
-		t.Errorf("the segments have the versions %v before the first publisher, and %v afterward", before, after)
+	if string(versions) != "\x02\x04" {
+		t.Errorf("the segments have the versions %v", versions)
 	}
 }
 

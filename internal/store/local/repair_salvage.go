@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -75,11 +76,23 @@ func (v *viewRepair) copyTo(db *pebble.DB, r *repairState, oldest *segment) erro
 		state.run = max(base-1, 0)
 	}
 	p := newProgress(v.opts, "copy the view", v.bytes)
+	stubs := map[int64][]byte{} // by offset; they precede all fragments
 	err := v.remains.Each(func(key, value []byte) (err error) {
 		switch key[0] {
 		case keyRetainedCount, keyRetainedAt:
 		case keyRetained:
-			err = v.salvageRetained(t, &state, oldest.salt, key, value)
+			switch h, _, damage := parseStored(value, oldest.salt); {
+			case damage != nil || !h.storedBodyOK(value[recordHeader:], oldest.salt):
+				v.damage.records.Add(1) // a repair drops what does not verify
+			case h.isStub(value[recordHeader:]):
+				stubs[h.offset] = bytes.Clone(value)
+			default:
+				err = salvageRetained(t, &state, oldest.salt, value)
+			}
+		case keyFragment:
+			if offset, _ := view.SplitNumber(key); stubs[offset] != nil {
+				err = t.Set(key, value)
+			}
 		default:
 			err = sessions.Add(key, value)
 		}
@@ -91,21 +104,38 @@ func (v *viewRepair) copyTo(db *pebble.DB, r *repairState, oldest *segment) erro
 	if err != nil {
 		return err
 	}
+	for _, stub := range stubs {
+		if err := v.salvageStub(db, t, &state, oldest.salt, stub); err != nil {
+			return err
+		}
+	}
 	state.sessions = t.Sessions()
 	return errors.Join(t.Set([]byte{keyState}, state.appendTo(nil)), t.Set([]byte{keyFirst}, binary.AppendVarint(nil, first)),
 		t.Set([]byte{keyKeptState}, keptState{first: first, floor: v.kept.floor}.encode()), sessions.Finish())
 }
 
+// salvageStub is salvageRetained for a message whose remaining fragments have been copied.
+func (v *viewRepair) salvageStub(db *pebble.DB, t *view.Txn, state *viewState, salt uint32, stub []byte) error {
+	if err := t.Apply(); err != nil {
+		return err
+	}
+	h, _ := parseHeader(stub, salt)
+	if _, err := readFragments(db, keyFragment, &h, salt); !errors.Is(err, errStored) {
+		return cmp.Or(err, salvageRetained(t, state, salt, stub))
+	}
+	v.damage.records.Add(1)
+	return deleteFragments(t.Batch(), &h)
+}
+
 // salvageRetained writes a retained message, and the keys and counts that derive from it.
-func (v *viewRepair) salvageRetained(t *view.Txn, state *viewState, salt uint32, key, value []byte) error {
+func salvageRetained(t *view.Txn, state *viewState, salt uint32, value []byte) error {
 	h, p, err := parseStored(value, salt)
-	if err != nil || !h.bodyOK(value[recordHeader:], salt) {
-		v.damage.records.Add(1)
-		return nil //nolint:nilerr // a repair drops what does not verify
+	if err != nil {
+		return err
 	}
 	state.retained, state.retainedBytes = state.retained+1, state.retainedBytes+h.size()
-	return errors.Join(t.Set(key, value), t.Set(view.NumberKey(keyRetainedAt, h.offset, ""), unsafeBytes(p.rec.Topic)),
-		t.Count(retainedCountKey(topic.First(p.rec.Topic)), 1))
+	return errors.Join(t.Set(retainedKey(p.rec.Topic), value), t.Count(retainedCountKey(topic.First(p.rec.Topic)), 1),
+		t.Set(view.NumberKey(keyRetainedAt, h.offset, ""), unsafeBytes(p.rec.Topic)))
 }
 
 // installSalvaged completes a salvage that has been committed, and discards any other.
@@ -152,8 +182,10 @@ func (v *viewRepair) moveKept(db *pebble.DB, o *kv.OpenOptions) error {
 		return err
 	}
 	k.count, k.bytes = 0, 0
-	err = kv.Range(db, keptKey(0), keptKey(k.first), func(_, value []byte) error {
-		k.count, k.bytes = k.count+1, k.bytes+int64(len(value))
+	err = kv.Range(db, keptKey(0), keptKey(k.first), func(key, value []byte) error {
+		if _, fragment := view.SplitNumber(key); len(fragment) == 0 {
+			k.count, k.bytes = k.count+1, k.bytes+storedSize(value)
+		}
 		return nil
 	})
 	return errors.Join(err, db.Set([]byte{keyKeptState}, k.encode(), pebble.NoSync))

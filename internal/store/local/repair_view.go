@@ -218,7 +218,7 @@ func (v *viewRepair) describe(lacksKept bool) string {
 	if lacksKept {
 		lost = append(lost, "pending messages")
 	}
-	if v.mayLack([]byte{keyRetained}, []byte{keyRetained + 1}) {
+	if v.mayLack([]byte{keyRetained}, []byte{keyRetained + 1}) || v.mayLack([]byte{keyFragment}, []byte{keyFragment + 1}) {
 		lost = append(lost, "retained messages")
 	}
 	if view.MayLackSessions(v.mayLack) || v.mayLack([]byte{keyDetachedWill}, []byte{keyDetachedWill + 1}) {

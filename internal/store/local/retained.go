@@ -1,7 +1,6 @@
 package local
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -83,7 +82,9 @@ func quotaItem(m *store.Message) retaindb.Item {
 // describeRetained implements retaindb.Quota.Describe.
 func (s *Store) describeRetained(_ pebble.Reader, value []byte) (retaindb.Item, error) {
 	_, p, err := parseStored(value, s.salt)
-	return quotaItem(&store.Message{Topic: p.rec.Topic, Payload: p.rec.Payload, Forward: p.rec.Forward, Publisher: p.rec.Publisher}), err
+	it := quotaItem(&store.Message{Topic: p.rec.Topic, Payload: p.rec.Payload, Forward: p.rec.Forward, Publisher: p.rec.Publisher})
+	it.Size += storedSize(value) - int64(len(value)) // what a stub lacks
+	return it, err
 }
 
 // MayHaveRetained implements store.Retained. Once a retained message has been published, it stays
@@ -107,41 +108,58 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 		return nil, after, store.ErrClosed
 	}
 	defer s.users.leave()
-	now := s.now()
-	return retaindb.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
+
+	for {
+		recs, next, stub, err := s.findRetainedPage(filter, after, maxBytes)
+		if err == nil && stub != nil {
+			recs[0], err = s.view.loadRecord(keyFragment, stub)
+		}
+		switch {
+		case errors.Is(err, errRemoved): // the topic may have a newer message
+			continue
+		case err != nil:
+			return nil, after, err
+		}
+		for i := range recs {
+			if recs[i].QoS == 0 {
+				recs[i].Offset = -1 // QoS 0 messages are delivered without an offset
+			}
+		}
+		return recs, next, nil
+	}
+}
+
+// findRetainedPage reads a page from the view. A stub is the only record of its page, and its
+// header is then returned too.
+func (s *Store) findRetainedPage(filter, after string, maxBytes int) (recs []store.Record, next string, stub *header, err error) {
+	now, isEmpty := s.now(), true
+	decode := func(value []byte, rec *store.Record) (bool, error) {
 		h, p, err := parseStored(value, s.salt)
 		if err != nil || s.hasExpired(&h, &p.rec, now) {
 			return false, err
 		}
-		if !h.bodyOK(value[recordHeader:], s.salt) {
+		switch isStub := h.isStub(value[recordHeader:]); {
+		case stub != nil || (isStub && !isEmpty):
+			return false, kv.Stop
+		case isStub:
+			stub = new(h)
+		case !h.bodyOK(value[recordHeader:], s.salt):
 			return false, errStored
 		}
-		*rec = p.rec
-		if rec.QoS == 0 {
-			rec.Offset = -1 // QoS 0 messages are delivered without an offset
-		}
+		*rec, isEmpty = p.rec, false
 		return true, nil
-	})
+	}
+	recs, next, err = retaindb.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, decode)
+	return recs, next, stub, err
 }
 
 // AddPublishers implements store.Retained. The records have their publishers already.
 func (s *Store) AddPublishers([]store.Record) error { return nil }
 
-// storedRecord decodes and verifies a record that is stored in the view. The result does not alias
-// value.
-func (s *Store) storedRecord(value []byte) (rec store.Record, err error) {
-	value = bytes.Clone(value)
-	h, p, err := parseStored(value, s.salt)
-	if err == nil && !h.bodyOK(value[recordHeader:], s.salt) {
-		err = errStored
-	}
-	return p.rec, err
-}
-
 var errStored = fmt.Errorf("checksum mismatch in a message in the view: %w", store.ErrCorrupt)
 
 // parseStored decodes a record that is stored in the view, without verifying the checksum of its
-// body. The result aliases value.
+// body. The result aliases value. For a stub, it has no properties or payload.
 func parseStored(value []byte, salt uint32) (h header, p messageParts, err error) {
 	h, ok := parseHeader(value, salt)
 	if !ok {
@@ -162,7 +180,11 @@ func (s *Store) getRetained(offset int64) (rec store.Record, found bool, err err
 	}
 	key := retainedKey(string(name))
 	done.Close() //nolint:errcheck // cannot fail
-	rec, found, err = s.recordAt(key)
+	value, err := kv.Get(s.view.db, key)
+	if err != nil {
+		return rec, false, err
+	}
+	rec, found, err = s.recordIn(keyFragment, value)
 	return rec, found && rec.Offset == offset, err
 }
 
@@ -210,7 +232,7 @@ func (s *Store) expiredRetained(from string) (expired []store.Record, next strin
 		if err != nil || !s.hasExpired(&h, &p.rec, now) {
 			return err
 		}
-		if !h.bodyOK(value[recordHeader:], s.salt) {
+		if !h.storedBodyOK(value[recordHeader:], s.salt) {
 			return errStored
 		}
 		expired = append(expired, store.Record{Position: p.rec.Position, Topic: strings.Clone(p.rec.Topic)})

@@ -21,10 +21,12 @@ import (
 type retainedChanges struct {
 	list []retainedChange
 	data []byte // backs the slices and strings in list
+	// fragmented lists the records whose fragments have been written, but not their stubs.
+	fragmented []header
 }
 
 type retainedChange struct {
-	key, value []byte // value is the whole record, or nil to delete the message
+	key, value []byte // value is the record or its stub, or nil to delete the message
 	topic      string
 	offset     int64 // of the record that makes the change
 	only       int64 // unless negative, the change applies only to the message with this offset
@@ -32,7 +34,7 @@ type retainedChange struct {
 
 func (c *retainedChanges) reset() {
 	clear(c.list)
-	c.list, c.data = c.list[:0], c.data[:0]
+	c.list, c.data, c.fragmented = c.list[:0], c.data[:0], nil
 	if cap(c.data) > 4*slabSize {
 		*c = retainedChanges{}
 	}
@@ -65,10 +67,18 @@ func (t *txn) retain(h *header, body []byte) error {
 		t.retained.add(p.rec.Topic, h.offset, -1, 0)
 		return nil
 	}
-	value := t.retained.add(p.rec.Topic, h.offset, -1, recordHeader+len(body))
+
+	stub := stubOf(h, body)
+	value := t.retained.add(p.rec.Topic, h.offset, -1, recordHeader+len(stub))
 	h.put(value, t.v.s.salt)
-	copy(value[recordHeader:], body)
-	return nil
+	copy(value[recordHeader:], stub)
+	if !h.isStub(stub) {
+		return nil
+	}
+
+	// The fragments bypass the transaction, which would hold a copy of all of them.
+	t.retained.fragmented = append(t.retained.fragmented, *h)
+	return writeFragments(keyFragment, h.offset, body, func(key, value []byte) error { return t.v.db.Set(key, value, pebble.NoSync) })
 }
 
 // expireRetained applies a kindRetainedExpired record, whose body is the offset and topic of the
@@ -103,6 +113,10 @@ func (t *txn) writeRetained() error {
 			err, counted = t.Count(retainedCountKey(first), t.state.retained-counted), t.state.retained
 		}
 	}
+
+	for i := range t.retained.fragmented { // the same transaction has replaced these
+		err = errors.Join(err, deleteFragments(t.writeOnly(), &t.retained.fragmented[i]))
+	}
 	return errors.Join(err, it.Close())
 }
 
@@ -126,11 +140,16 @@ func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
 		if last.value == nil {
 			err = errors.Join(err, b.Delete(last.key, nil))
 		}
+		// A repair can apply a record again, which then replaces itself.
+		if old.isStub(oldValue[recordHeader:]) && old.offset != last.offset {
+			err = errors.Join(err, deleteFragments(b, &old))
+		}
 	}
 	if err != nil || last.value == nil {
 		return err
 	}
-	t.state.retained, t.state.retainedBytes = t.state.retained+1, t.state.retainedBytes+int64(len(last.value))
+	t.retained.fragmented = slices.DeleteFunc(t.retained.fragmented, func(h header) bool { return h.offset == last.offset })
+	t.state.retained, t.state.retainedBytes = t.state.retained+1, t.state.retainedBytes+storedSize(last.value)
 	return errors.Join(t.countRetained(last.topic, last.value, 1), b.Set(last.key, last.value, nil),
 		b.Set(view.NumberKey(keyRetainedAt, last.offset, ""), unsafeBytes(last.topic), nil))
 }
@@ -141,7 +160,7 @@ func (t *txn) countRetained(name string, value []byte, n int64) error {
 		return nil
 	}
 	it, err := t.v.s.describeRetained(nil, value)
-	t.quota.Count(it, int64(len(value)), n)
+	t.quota.Count(it, storedSize(value), n)
 	return err
 }
 

@@ -31,11 +31,13 @@ import (
 // prevEnd of the next segment. prevEnd differs from base only where a crash lost unsynced records
 // with Options.NoSync (see recover.go), or where a repair found the end of the log missing.
 const (
-	segmentHeader  = 64
-	segmentMagic   = "RMQTTLOG"
-	segmentVersion = 3 // also the version of the record and view formats; 3 adds the publisher
-	segmentSuffix  = ".log"
+	segmentHeader = 64
+	segmentMagic  = "RMQTTLOG"
+	segmentSuffix = ".log"
 
+	// segmentVersion is also the version of the record and view formats. Version 3 adds the
+	// publisher, and version 4 the fragments of large messages.
+	segmentVersion       = 4
 	oldestSegmentVersion = 2
 )
 

@@ -94,7 +94,7 @@ func openView(s *Store) (*sessionView, error) {
 	v.db = db
 	v.quota = retaindb.Quota{
 		Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes, Shares: s.opts.Shares,
-		DB: db, Kind: keyRetained, CountKey: retainedCountKey, Describe: s.describeRetained,
+		DB: db, Kind: keyRetained, CountKey: retainedCountKey, Describe: s.describeRetained, StoredSize: storedSize,
 		Totals: func() (int64, int64) { return v.retained.Load(), v.retainedBytes.Load() },
 	}
 	err = errors.Join(v.readExtent(db), v.tally.Load(db))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 const (
@@ -27,7 +28,7 @@ func HasExpired(rec *store.Record, published, now, keep int64) bool {
 }
 
 // DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a
-// message that has expired.
+// message that has expired. With kv.Stop, it leaves the message for the next page.
 type DecodeRetained func(value []byte, rec *store.Record) (valid bool, err error)
 
 // FindRetained returns one page of the retained messages that match filter; see store.Retained. The
@@ -98,6 +99,9 @@ func (p *page) addMessage(value []byte) (full bool, err error) {
 	p.recs, p.piece = p.recs[:n+1], append(p.piece, value...)
 	if valid, err := p.decode(slices.Clip(p.piece[start:]), &p.recs[n]); !valid || err != nil {
 		p.recs, p.piece = p.recs[:n], p.piece[:start] // the next message reuses the memory
+		if errors.Is(err, kv.Stop) {
+			return true, nil
+		}
 		return false, err
 	}
 	p.left -= weight

@@ -28,6 +28,8 @@ type Quota struct {
 	Totals func() (messages, bytes int64)
 	// Describe decodes a stored message. The result may alias value.
 	Describe func(r pebble.Reader, value []byte) (Item, error)
+	// StoredSize returns the size of a stored message. If it is nil, that is the size of value.
+	StoredSize func(value []byte) int64
 
 	updating sync.RWMutex // read-locked by each Update; precedes mu
 	mu       sync.Mutex
@@ -127,7 +129,14 @@ func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	if it.Status.content > 0 {
 		old, err = q.Describe(q.DB, value)
 	}
-	return amount{0, it.Size - old.Size}, int64(len(value)), err
+	return amount{0, it.Size - old.Size}, q.sizeOf(value), err
+}
+
+func (q *Quota) sizeOf(value []byte) int64 {
+	if q.StoredSize == nil {
+		return int64(len(value))
+	}
+	return q.StoredSize(value)
 }
 
 // refuse returns the error for a full scope, whose limit has the given key.

@@ -123,7 +123,7 @@ func (q *Quota) scan(s *scope, name string, snapshot *pebble.Snapshot) {
 	}
 	s.err = kv.Range(snapshot, from, to, func(_, value []byte) error {
 		it, err := q.Describe(snapshot, value)
-		c := charge{amount{1, int64(len(value))}, s.hash, it.User}
+		c := charge{amount{1, q.sizeOf(value)}, s.hash, it.User}
 		c.addTo(s, 1)
 		return err
 	})

@@ -1,0 +1,163 @@
+package local
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// Pebble copies a value several times to write it, and loads all of it whenever a reader or a
+// compaction comes near its key. The view therefore never gets a large message as one value.
+// Its usual key holds a stub, which is the record without its properties and payload. The header of
+// a stub is unchanged, so its length and checksum are those of the whole body. That body is stored
+// in fragments, whose keys consist of a kind, the message's offset and a position in the body.
+//
+// The fragments of a kept message directly follow its stub, in the same table. Those of a retained
+// message have the kind keyFragment. They are written before the transaction that adds the stub,
+// and deleted by the one that removes it.
+//
+// Before segment version 4, every message was stored whole. Readers accept both forms.
+
+const fragmentSize = 32 << 10
+
+// errRemoved means that a message has left the view since its stub was read.
+var errRemoved = errors.New("the message is no longer in the view")
+
+func fragmentKey(kind byte, offset int64, pos int) []byte {
+	return binary.BigEndian.AppendUint32(view.NumberKey(kind, offset, ""), uint32(pos))
+}
+
+// isLarge reports whether readers share the body of the record, and the view stores it as a stub.
+func (h *header) isLarge() bool { return h.length >= largeRecord }
+
+// isStub reports whether body, which follows h in the view, lacks its properties and payload.
+func (h *header) isStub(body []byte) bool { return h.isLarge() && len(body) < int(h.length) }
+
+// storedBodyOK is bodyOK for a value of the view. Only Pebble's own checksums protect a stub.
+func (h *header) storedBodyOK(body []byte, salt uint32) bool {
+	return h.isStub(body) || h.bodyOK(body, salt)
+}
+
+// storedSize returns the size of the record in a value of the view, including its fragments.
+func storedSize(value []byte) int64 {
+	var h header
+	if len(value) < recordHeader {
+		return int64(len(value))
+	}
+	h.decode(value)
+	return h.size()
+}
+
+// stubOf returns the part of a body that the view stores under the message's usual key.
+func stubOf(h *header, body []byte) []byte {
+	if !h.isLarge() {
+		return body
+	}
+	p, err := parseMessage(h, body)
+	if err != nil {
+		return body // its readers report that
+	}
+
+	fixed := fixedSize(h.flags)
+	forward := fixed + len(p.rec.Topic)
+	stub := slices.Concat(body[:forward], body[forward+len(p.rec.Forward):len(body)-len(p.rec.Payload)])
+	if h.flags&flagForward != 0 {
+		binary.LittleEndian.PutUint32(stub[fixedSize(h.flags&(flagOrigin|flagExpires)):], 0)
+	}
+	return stub
+}
+
+// writeFragments passes the fragments of a body to set, in the order of their keys.
+func writeFragments(kind byte, offset int64, body []byte, set func(key, value []byte) error) error {
+	for pos := 0; pos < len(body); pos += fragmentSize {
+		if err := set(fragmentKey(kind, offset, pos), body[pos:min(pos+fragmentSize, len(body))]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteFragments deletes the fragments of a retained message. A range deletion would be smaller,
+// but a salvage does not understand those.
+func deleteFragments(b *pebble.Batch, h *header) (err error) {
+	for pos := 0; pos < int(h.length) && err == nil; pos += fragmentSize {
+		err = b.DeleteSized(fragmentKey(keyFragment, h.offset, pos), fragmentSize, nil)
+	}
+	return err
+}
+
+// readFragments returns the verified body of a stub, or errStored.
+func readFragments(db pebble.Reader, kind byte, h *header, salt uint32) ([]byte, error) {
+	var body []byte
+	err := kv.Range(db, fragmentKey(kind, h.offset, 0), view.NumberKey(kind, h.offset+1, ""), func(_, value []byte) error {
+		if body == nil {
+			body = make([]byte, 0, h.length)
+		}
+		body = append(body, value...)
+		return nil
+	})
+	if err == nil && !h.bodyOK(body, salt) {
+		err = errStored
+	}
+	return body, err
+}
+
+// loadBody returns the whole body of a stub, which its readers share. It returns errRemoved if the
+// message is gone. The caller should not have an open iterator, which would keep memtables alive
+// while loadBody waits for its turn.
+func (v *sessionView) loadBody(kind byte, h *header) ([]byte, error) {
+	return v.s.large.load(h, func() ([]byte, error) {
+		owner := view.NumberKey(keyRetainedAt, h.offset, "")
+		if kind == keyKept {
+			v.s.kept.mu.RLock()
+			defer v.s.kept.mu.RUnlock()
+			owner = keptKey(h.offset)
+		}
+
+		body, err := readFragments(v.db, kind, h, v.s.salt)
+		if !errors.Is(err, errStored) {
+			return body, err
+		}
+		if value, err := kv.Get(v.db, owner); err != nil {
+			return nil, err
+		} else if value == nil {
+			return nil, errRemoved
+		}
+		return nil, errStored
+	})
+}
+
+// loadRecord is loadBody for a caller that needs the decoded message.
+func (v *sessionView) loadRecord(kind byte, h *header) (store.Record, error) {
+	body, err := v.loadBody(kind, h)
+	if err != nil {
+		return store.Record{}, err
+	}
+	p, err := parseMessage(h, body)
+	return p.rec, err
+}
+
+// removeStrayFragments deletes the fragments of a retained message whose stub a crash has lost.
+// The replay may not write that stub again, because the log can have lost the record too.
+func (v *sessionView) removeStrayFragments() error {
+	err := kv.Range(v.db, fragmentKey(keyFragment, v.state.next, 0), []byte{keyFragment + 1}, func(key, _ []byte) error {
+		// After a salvage, the view can have messages that are ahead of its state.
+		offset, _ := view.SplitNumber(key)
+		name, err := kv.Get(v.db, view.NumberKey(keyRetainedAt, offset, ""))
+		if err != nil || name != nil {
+			return err
+		}
+		return v.db.Delete(key, pebble.NoSync)
+	})
+	if err != nil {
+		return fmt.Errorf("remove an incomplete retained message from the view: %w", err)
+	}
+	return nil
+}
