@@ -3,8 +3,10 @@ package local
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // A QoS 0 message bypasses the log, and normally goes to the sink on its publisher's goroutine. If
@@ -28,6 +30,16 @@ type heldMessages struct {
 	// add one. Otherwise a fast publisher could keep it from reaching the next batch.
 	taken int64
 	due   []heldMessage // reused by deliverBatch
+
+	direct     []directDelivery // at most one for each publishing goroutine
+	directDone sync.Cond        // takeHeld waits here
+}
+
+// directDelivery is a retained message that is in the log, and that its publisher is still passing
+// to the sink. Later retained messages of its topic must not overtake it.
+type directDelivery struct {
+	key    uint64 // see topicKey
+	offset int64
 }
 
 type heldMessage struct {
@@ -44,17 +56,29 @@ func (s *Store) appendQoS0(m *store.Message) error {
 	if !m.Retain {
 		return s.deliverInOrder([]store.Message{*m})
 	}
-	if held, err := s.writeRetainedQoS0(m); held || err != nil {
+	return s.appendRetainedQoS0(m, s.classOfMessage(m))
+}
+
+func (s *Store) appendRetainedQoS0(m *store.Message, class space.Class) error {
+	key := topicKey(m)
+	if held, err := s.writeRetainedQoS0(m, class, key); held || err != nil {
 		return err
 	}
-	return s.deliverDirect([]store.Message{*m})
+	err := s.deliverDirect([]store.Message{*m})
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.held.direct = slices.DeleteFunc(s.held.direct, func(d directDelivery) bool { return d.key == key })
+	s.held.directDone.Signal()
+	return err
 }
 
 // writeRetainedQoS0 writes and holds m in one step, so that the order of delivery matches the
-// log. maxHeldBytes does not apply, because the room in the batches limits these messages.
-func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
+// log. maxHeldBytes does not apply, because the room in the batches limits these messages. If
+// it does not hold m, it lists it as a directDelivery.
+func (s *Store) writeRetainedQoS0(m *store.Message, class space.Class, key uint64) (held bool, err error) {
 	s.sawRetained.Store(true)
-	f, class := layOutMessage(m), s.classOfMessage(m)
+	f := layOutMessage(m)
 	s.preparePut(&f, m)
 
 	s.mu.Lock()
@@ -64,13 +88,16 @@ func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
 	}
 
 	end := s.findEndLocked(m)
-	if end <= s.delivered.Load() {
+	followsDirect := slices.ContainsFunc(s.held.direct, func(d directDelivery) bool { return d.key == key })
+	if end <= s.delivered.Load() && !followsDirect {
+		s.held.direct = append(s.held.direct, directDelivery{key, f.h.offset})
 		return false, nil
 	}
 
-	// It is too late to join the batch that the sink is busy with, so m follows its own record. If
+	// If it is too late to join the batch that the sink is busy with, m follows its own record. If
 	// the stream still ended at that batch, the publisher's next QoS 0 message would overtake m.
-	if end <= s.held.taken {
+	// After a direct delivery, its own record is where takeHeld waits.
+	if end <= s.held.taken || followsDirect {
 		end = f.h.offset + 1
 	}
 	s.noteEndLocked(m, end)
@@ -138,6 +165,14 @@ func (s *Store) holdLocked(m *store.Message, end, publishedAt int64, nextSubscri
 func (s *Store) takeHeld(b *batch) []heldMessage {
 	h := &s.held
 	s.mu.Lock()
+
+	// A publisher can be slower than a sync. The batch waits only if it might overtake the message.
+	mayBeOvertaken := func(d directDelivery) bool { return d.offset < b.next() && s.streams.ends[d.key] > d.offset }
+	for slices.ContainsFunc(h.direct, mayBeOvertaken) {
+		h.directDone.L = &s.mu
+		h.directDone.Wait()
+	}
+
 	h.taken, h.due = b.next(), h.due[:0]
 	h.waiting = slices.DeleteFunc(h.waiting, func(m heldMessage) bool {
 		if m.end > h.taken {

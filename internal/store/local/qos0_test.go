@@ -1,6 +1,7 @@
 package local_test
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // deliveries records what the sink receives. The tests delay a sync with Store.BeginBatch.
@@ -100,6 +102,52 @@ func TestRetainedValuesOfAllPublishersStayInOrder(t *testing.T) {
 		d.expect("")
 		d.EndBatch(nil)
 		d.expect("a b c d e f")
+	})
+}
+
+// The first publisher is still on its way to the sink when the second message is durable.
+func TestRetainedValueWaitsForSlowPublisher(t *testing.T) {
+	for qos := range byte(2) {
+		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+			onDevice(t, 1<<30, local.Options{}, func(dev *device) {
+				d, resume := &deliveries{device: dev}, make(chan struct{})
+				d.Start(store.Events{Records: func(batch []store.Record) {
+					if string(batch[0].Payload) == "slow" {
+						<-resume
+					}
+					d.record(batch)
+				}})
+				go d.put("ann", "state", 0, "slow")
+				synctest.Wait()
+				d.put("cat", "t", 1, "unrelated")
+				d.expect("unrelated")
+
+				d.put("bob", "state", qos, "newer")
+				d.expect("")
+				close(resume)
+				d.expect("slow newer")
+			})
+		})
+	}
+}
+
+// A QoS 0 will is delivered only after a sync, during which its topic can get another value.
+func TestRetainedWillAgreesWithItsDelivery(t *testing.T) {
+	withDeliveries(t, local.Options{}, func(d *deliveries) {
+		_, err := d.Connect(&store.Change{Kind: store.Connect, Client: "ann", Will: &store.Will{ID: 1, Topic: "state"}})
+		testutil.Must(d.T, err)
+		will := messageFrom("ann", "state", 0, "will")
+		will.Will, will.Client, will.WillID = true, "ann", 1
+
+		d.BeginBatch()
+		go d.Append(&will, nil, 0)
+		synctest.Wait()
+		d.put("bob", "state", 0, "other")
+		d.EndBatch(nil)
+		d.expect("other will")
+		if recs, _, err := d.FindRetained("state", "", nil, 1); err != nil || len(recs) != 1 || string(recs[0].Payload) != "will" {
+			d.Errorf("retained %+v, %v; want the will", recs, err)
+		}
 	})
 }
 
