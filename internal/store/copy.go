@@ -24,9 +24,16 @@ func (c Copy) Includes(id uint32) bool {
 	return id == first || (id > first && !only)
 }
 
-// InflightMessages returns Inflight with only one entry for all copies of a message.
+// InflightMessages returns Inflight with only one entry for all copies of a message that the client
+// has not received.
 func (s *Session) InflightMessages() []Inflight {
-	// The copies of a message follow each other. A retained message has one, for its subscription.
-	isCopy := func(in Inflight) bool { return in.Copy != Whole && !in.Retained && !in.Released }
-	return slices.CompactFunc(slices.Clone(s.Inflight), func(a, b Inflight) bool { return isCopy(a) && isCopy(b) && a.At == b.At })
+	seen := map[Position]bool{}
+	return slices.DeleteFunc(slices.Clone(s.Inflight), func(in Inflight) bool {
+		if in.Copy == Whole || in.Retained || in.Released { // a retained message is for one subscription
+			return false
+		}
+		isFurther := seen[in.At]
+		seen[in.At] = true
+		return isFurther
+	})
 }

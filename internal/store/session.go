@@ -297,9 +297,9 @@ const (
 	Unsubscribe
 	// Release records a PUBREL by removing PacketID from Session.Received and Session.Pending.
 	Release
-	// Send2 records the QoS 2 message Inflight[0] before it is sent, and advances Session.Sent2. If
-	// Inflight[0].Group is set, it adds the message to Group.QoS2Started instead of advancing
-	// Session.Sent2.
+	// Send2 records the QoS 2 packets in Inflight before they are sent, all of them or none, and
+	// advances Session.Sent2. For a packet with a Group, it adds the message to Group.QoS2Started
+	// instead. There are several packets if the message is sent as copies.
 	Send2
 	// Pubrec records a PUBREC. It sets Released on the in-flight QoS 2 message whose packet ID is
 	// Inflight[0].PacketID.

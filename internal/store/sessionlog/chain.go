@@ -65,6 +65,7 @@ type queuedChange struct {
 	token      uint64
 	generation int  // see checkpointBuffer
 	shutdown   bool // store.Change.Stops
+	isList     bool // body consists of several changes, each with its length
 	// node, unless 0, is the only node ID under which the change may be written.
 	node uint64
 	// revision, unless 0, is that of the only head on which the change may be based. The base rule
@@ -191,10 +192,23 @@ func (w *writer) Change(ch *store.Change, done store.Completion, token uint64) {
 		it.notifyCaller(w.view.applyLocal(ch))
 		return
 	}
-	it.body = view.AppendChange(make([]byte, 0, usualChange+len(ch.Client)+len(ch.Intent.Key)), ch)
+	if ch.Kind == store.Send2 && len(ch.Inflight) > 1 {
+		it.body, it.isList = splitSend2(ch), true
+	} else {
+		it.body = view.AppendChange(make([]byte, 0, usualChange+len(ch.Client)+len(ch.Intent.Key)), ch)
+	}
 	if err := w.enqueue(ch.Client, it); err != nil {
 		it.notifyCaller(err)
 	}
+}
+
+// splitSend2 encodes a change for each entry of ch, because 0.8 applies only the first entry of a
+// change. They share a record, so every version applies all of them or none.
+func splitSend2(ch *store.Change) (list []byte) {
+	for in := range slices.Chunk(ch.Inflight, 1) {
+		list = view.AppendBytes(list, view.AppendChange(nil, &store.Change{Kind: store.Send2, Client: ch.Client, Inflight: in}))
+	}
+	return list
 }
 
 func (w *writer) setCheckpoint(v []store.Position) {
@@ -461,7 +475,11 @@ func (w *writer) sendChanges(ch *chain, e *effects) {
 	}
 	body := make([]byte, 0, size)
 	for i := range items {
-		body = view.AppendBytes(body, items[i].body)
+		if items[i].isList {
+			body = append(body, items[i].body...)
+		} else {
+			body = view.AppendBytes(body, items[i].body)
+		}
 	}
 	w.send(ch, kindChanges, body, items, e)
 	ch.inFlight.stale = ch.role == roleOutsider && ch.head.owner != 0

@@ -46,5 +46,6 @@ func Changes() []store.Change {
 			Value:  []byte("value"),
 		})
 	}
+	out[store.Send2-store.Connect].Inflight[1].QoS = 2
 	return slices.Concat(out[:1], out[3:], out[1:3]) // move Detach and Remove to the end
 }

@@ -191,7 +191,9 @@ func (m *Model) Apply(c *store.Change, now int64) {
 	case store.Release, store.Receive, store.Fulfilled, store.Refused:
 		m.incoming(s, c)
 	default:
-		m.outgoingQoS2(s, c)
+		for _, in := range c.Inflight {
+			m.outgoingQoS2(s, c.Kind, in)
+		}
 	}
 }
 
@@ -320,10 +322,9 @@ func (m *Model) groupProgress(c *store.Change) {
 	}
 }
 
-func (m *Model) outgoingQoS2(s *modelSession, c *store.Change) {
-	in := c.Inflight[0]
+func (m *Model) outgoingQoS2(s *modelSession, kind store.ChangeKind, in store.Inflight) {
 	same := func(o store.Inflight) bool { return o.PacketID == in.PacketID }
-	switch c.Kind {
+	switch kind {
 	case store.Send2:
 		s.qos2, s.released = slices.DeleteFunc(s.qos2, same), slices.DeleteFunc(s.released, same)
 		s.qos2 = append(s.qos2, in)

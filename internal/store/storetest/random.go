@@ -92,7 +92,9 @@ func (s *Script) fill(c *store.Change) {
 		}
 	case store.Release, store.Fulfilled, store.Refused:
 		c.PacketID = s.id()
-	case store.Send2, store.Pubrec, store.Done2:
+	case store.Send2:
+		c.Inflight = s.list(2)
+	case store.Pubrec, store.Done2:
 		c.Inflight = s.list(2)[:1]
 	case store.Progress:
 		c.Follows, c.Cursor, c.Inflight = s.Rng.IntN(2) == 0, s.positions(), s.list(1)

@@ -51,15 +51,10 @@ func (e outgoingQoS2) compare(o outgoingQoS2) int {
 
 // applyOutgoingQoS2 applies a change that concerns an outgoing QoS 2 message.
 func (t *Txn) applyOutgoingQoS2(c *store.Change) error {
-	in := c.Inflight[0]
-	key := idKey(c.Client, partQoS2, in.PacketID)
+	key := idKey(c.Client, partQoS2, c.Inflight[0].PacketID)
 	switch c.Kind {
 	case store.Send2:
-		if err := t.markStarted(c.Client, &in); err != nil {
-			return err
-		}
-		e := outgoingQoS2{Inflight: in, step: t.step()}
-		return t.Set(key, e.encode(nil))
+		return t.send2(c)
 	case store.Pubrec:
 		value, err := t.Get(key)
 		if err != nil || value == nil {
@@ -75,6 +70,19 @@ func (t *Txn) applyOutgoingQoS2(c *store.Change) error {
 	default: // Done2
 		return t.Delete(key)
 	}
+}
+
+func (t *Txn) send2(c *store.Change) error {
+	for _, in := range c.Inflight {
+		if err := t.markStarted(c.Client, &in); err != nil {
+			return err
+		}
+		e := outgoingQoS2{Inflight: in, step: t.step()}
+		if err := t.Set(idKey(c.Client, partQoS2, in.PacketID), e.encode(nil)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // markStarted records that the delivery of a QoS 2 message has started. It records this in the

@@ -52,13 +52,18 @@ func Validate(c *store.Change) error {
 
 // validateSend2 validates the Inflight field of a Send2 change.
 func validateSend2(list []store.Inflight) error {
-	switch {
-	case len(list) == 0 || list[0].PacketID == 0:
+	if len(list) == 0 {
 		return errNoMessage
-	case list[0].QoS != 2:
-		return errQoS
-	case tooLong(list[0].Group):
-		return errNameTooLong
+	}
+	for i := range list {
+		switch in := &list[i]; {
+		case in.PacketID == 0:
+			return errNoMessage
+		case in.QoS != 2:
+			return errQoS
+		case tooLong(in.Group):
+			return errNameTooLong
+		}
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ func TestValidate(t *testing.T) {
 		"filter too long":         {Kind: store.Unsubscribe, Subscription: store.Subscription{Filter: long}},
 		"Send2 without a message": {Kind: store.Send2},
 		"Send2 with packet ID 0":  {Kind: store.Send2, Inflight: one(store.Inflight{QoS: 2})},
+		"Send2 with a QoS 1 copy": {Kind: store.Send2, Inflight: []store.Inflight{{PacketID: 1, QoS: 2}, {PacketID: 2, QoS: 1}}},
 		"Send2 with QoS 1":        {Kind: store.Send2, Inflight: one(store.Inflight{PacketID: 1, QoS: 1})},
 		"group name too long":     {Kind: store.Send2, Inflight: one(store.Inflight{PacketID: 1, QoS: 2, Group: long})},
 		"Pubrec with packet ID 0": {Kind: store.Pubrec, Inflight: one(store.Inflight{})},
