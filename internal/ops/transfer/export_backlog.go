@@ -47,7 +47,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 }
 
 func (e *exporter) writeInflight(r *session.Stored) error {
-	for _, in := range inResendOrder(r.InflightMessages()) {
+	for _, in := range inResendOrder(r.Inflight) {
 		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID}
 		written, err := false, error(nil)
 		if !in.Released {
@@ -73,6 +73,7 @@ func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfil
 		_, retain, _ := r.Unsent(&rec)
 		// A group's message was imported with the flag that it was published with.
 		p.Retain = in.Retained || (imported && in.Group == "" && rec.Retain) || retain
+		p.Copy = exportfile.NewCopy(in.Copy)
 		err = e.writePending(p, &rec)
 		written = err == nil
 	}

@@ -160,7 +160,7 @@ func (b *backlog) append(log store.Log, wrapped *store.Message, p *exportfile.Pe
 	b.added++
 	index := -1
 	if p.PacketID != 0 || b.session == nil {
-		index = b.list(store.Inflight{PacketID: p.PacketID})
+		index = b.list(store.Inflight{PacketID: p.PacketID, Copy: p.Copy.Stored()})
 	}
 	b.appending.Add(1)
 	log.Append(wrapped, store.CompletionFunc(func(at store.Position, err error) {

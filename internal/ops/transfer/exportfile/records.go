@@ -112,6 +112,33 @@ type Pending struct {
 	Retain   bool   `json:"retain,omitempty"`
 	PacketID uint16 `json:"packetId,omitempty"`
 	Released bool   `json:"released,omitempty"` // PUBREC has arrived, so only PUBREL remains
+	Copy     *Copy  `json:"copy,omitempty"`     // nil for a packet that is for all subscriptions
+}
+
+// Copy names the subscriptions that a packet in flight is for; see store.Copy.
+type Copy struct {
+	ID        uint32 `json:"id"` // a subscription identifier, or 0 for the subscriptions without one
+	AndHigher bool   `json:"andHigher,omitempty"`
+}
+
+// NewCopy returns the Copy for c, or nil for store.Whole.
+func NewCopy(c store.Copy) *Copy {
+	if c == store.Whole {
+		return nil
+	}
+	id, only := c.Only()
+	return &Copy{ID: id, AndHigher: !only}
+}
+
+// Stored is the inverse of NewCopy.
+func (c *Copy) Stored() store.Copy {
+	switch {
+	case c == nil:
+		return store.Whole
+	case c.AndHigher:
+		return store.CopyFrom(c.ID)
+	}
+	return store.CopyFor(c.ID)
 }
 
 // Retained is the retained message of a topic.

@@ -74,6 +74,8 @@ func (v *validator) checkPending(p *Pending) error {
 		return errors.New("a released message needs QoS 2 and a packet ID")
 	case !p.Released && (p.Message < 1 || p.Message > v.messages):
 		return fmt.Errorf("message %d is not defined", p.Message)
+	case p.Copy != nil && (p.PacketID == 0 || p.Copy.ID > mqtt.MaxLength):
+		return errors.New("a copy needs a packet ID and a valid subscription identifier")
 	case p.PacketID == 0:
 		v.queued = true
 		return nil
