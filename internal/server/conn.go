@@ -41,6 +41,7 @@ type conn struct {
 	working     laneID         // the lane that has admitted the connection's current work
 	wants       laneID         // the lane that the packet at the start of c.in has to wait for
 	connected   bool
+	hasConnect  bool // the input that is being handled began with the CONNECT
 	batching    bool // Client.BeginBatch has been called, but EndBatch has not
 	hot         bool // a read has filled its buffer, so larger buffers are used
 	// The last read was small and ended with a packet that gets no response. See quickAckFD.

@@ -127,7 +127,7 @@ func (c *conn) handleInput() bool {
 
 func (c *conn) handlePackets() (handled int, ok bool) {
 	in := c.in
-	c.packetSize = 0
+	c.packetSize, c.hasConnect = 0, !c.connected
 	for in.r < in.w {
 		if c.skip != nil {
 			if !c.skipInput() {
@@ -188,6 +188,9 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 	}
 	return handled, true
 }
+
+// ArrivedWithConnect implements session.PipelinedConn.
+func (c *conn) ArrivedWithConnect() bool { return c.hasConnect }
 
 // admitPacket reports whether a packet of type t can be handled now, or has to wait in a lane. If
 // too much output is queued for the client, it first waits for the queue to drain, because handling

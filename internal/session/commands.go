@@ -124,12 +124,11 @@ func (out *sender) writeReceiptLocked(e *inflight.Entry, code mqtt.ReasonCode) {
 	e.Receipt = receipt.ID{}
 }
 
-// writeReceipt handles a PUBACK whose reason code a batch would lose, or a PUBREC. It is not part
-// of qos2Sender.pubrec, because the resender calls that method to abandon a delivery.
+// writeReceipt handles a PUBACK whose reason code a batch would lose, or a PUBREC.
 func (out *sender) writeReceipt(a *mqtt.Ack) {
 	out.mu.Lock()
 	defer out.mu.Unlock()
-	if e := out.window.Get(a.PacketID); e != nil && (e.QoS == 2) == (a.Type == mqtt.PUBREC) {
+	if e := out.window.Get(a.PacketID); e != nil && (e.QoS == 2) == (a.Type == mqtt.PUBREC) && out.isAnswerLocked(a.Type, e) {
 		out.writeReceiptLocked(e, a.Code)
 	}
 }

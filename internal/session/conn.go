@@ -53,6 +53,13 @@ type TimedConn interface {
 	ConnectTime() ConnectTime
 }
 
+// PipelinedConn is a Conn whose client may send more packets without waiting for CONNACK.
+type PipelinedConn interface {
+	// ArrivedWithConnect reports whether the packets that are being handled were read together with
+	// the CONNECT. It is called from within Client.Packet or Client.EndBatch.
+	ArrivedWithConnect() bool
+}
+
 // CountingConn is a Conn that counts its MQTT bytes. Only Client.Closed calls its method.
 type CountingConn interface {
 	// Bytes returns how much has been read and written. sent includes the output that is queued,

@@ -16,8 +16,9 @@ import (
 // lists every copy that is not acknowledged. The copies for which the client has no room yet wait
 // in memory.
 //
-// A QoS 2 message of a persistent session is not split. Each copy would need its own Send2 change,
-// and after a crash between two of them, store.Session.Sent2 would keep the second from starting.
+// store.Session.Sent2 keeps a message from starting twice, so it must not pass one whose copies are
+// only partly recorded. The QoS 2 copies therefore share one Send2 change, which follows a Progress
+// change with the QoS 1 copies. None of them is sent before that.
 
 // maxCopies limits the packets for one message. The last one carries the remaining identifiers.
 const maxCopies = 16
@@ -92,28 +93,40 @@ func (d *delivery) narrowTo(sent store.Copy) {
 // writeCopiesLocked replaces the entry of a whole message in the window with an entry for each
 // copy, and sends the copies for which the client has room.
 func (out *sender) writeCopiesLocked(rec *store.Record, d *delivery, whole inflight.Entry) {
+	needsRecord := out.needsRecord(d)
+	if needsRecord { // the copies wait for it like later messages on their topic
+		out.order.noteUnsentLocked(rec, d)
+	}
+
 	var waiting []pendingDelivery
+	var toRecord []uint16
 	reusesID := true
 	for i := range d.copies {
 		c := &d.copies[i]
 		if c.qos == 0 {
-			if !d.dup { // QoS 0 means at most once
+			if !d.dup || needsRecord { // QoS 0 means at most once
 				out.order.writeLocked(rec, c, 0)
 			}
 			continue
 		}
 
 		e := whole
-		e.QoS, e.Copy, c.dup = c.qos, c.copy, d.dup
+		e.QoS, e.Copy, c.dup = c.qos, c.copy, d.dup && !out.needsRecord(c)
+		if e.QoS != whole.QoS {
+			out.progress.trackLocked(&e, rec.Topic)
+		}
 		if reusesID {
 			*out.window.Get(e.PacketID), reusesID = e, false
 		} else {
 			e.PacketID = out.window.AddCopy(e)
 		}
+		if out.needsRecord(c) {
+			toRecord = append(toRecord, e.PacketID)
+		}
 
 		switch {
 		case out.countUnacknowledgedLocked() <= out.window.limit || e.PacketID == whole.PacketID: // [MQTT-3.3.4-9]
-			out.writeOrHoldLocked(rec, c, e.PacketID)
+			out.order.writeLocked(rec, c, e.PacketID)
 		case len(waiting) == 0:
 			waiting = append(waiting, out.postponeLocked(rec, c, e.PacketID))
 		default: // shares the first one's copy of the record
@@ -122,6 +135,9 @@ func (out *sender) writeCopiesLocked(rec *store.Record, d *delivery, whole infli
 			b.ids = slices.Clone(c.ids)
 			waiting = append(waiting, b)
 		}
+	}
+	if needsRecord {
+		out.qos2.startLocked(rec, d, toRecord...)
 	}
 	out.order.holdCopiesLocked(waiting)
 }
@@ -145,8 +161,8 @@ func (o *ordering) sendCopiesLocked() {
 		s := o.state.edit()
 		b := s.copies[0]
 		hasRoom := o.out.countUnacknowledgedLocked()-len(s.copies) < o.out.window.limit
-		// If an older message on the topic is unsent, so is the first copy, whose acknowledgment
-		// leads to another call.
+		// If an older message on the topic is unsent, or the copies are not recorded yet, the first
+		// copy is unsent too. Its acknowledgment leads to another call.
 		t := s.unsent[b.rec.Topic]
 		if !hasRoom || t.begun-t.sent > 1 {
 			return
@@ -157,7 +173,7 @@ func (o *ordering) sendCopiesLocked() {
 			s.copies = nil
 		}
 		if o.out.mayContinueLocked(&b) {
-			o.out.writer.write(&b.rec, &b.delivery, b.id)
+			o.out.writeLocked(&b.rec, &b.delivery, b.id)
 		}
 		o.noteSentLocked(&b.rec, &b.delivery)
 		o.out.releasePayloadsLocked()

@@ -142,7 +142,9 @@ func TestCopiesWaitForOlderQoS2(t *testing.T) {
 		sub.accept(other) // makes room for a copy
 
 		release()
-		sub.wantCopy("older", 2, 1, 2, 3) // the stored format cannot keep QoS 2 exact for copies
+		for _, p := range []*mqtt.Publish{sub.wantCopy("older", 2, 1), sub.wantCopy("older", 2, 2), sub.wantCopy("older", 2, 3)} {
+			sub.acceptAny(p)
+		}
 		for id := range uint32(3) {
 			sub.accept(sub.wantCopy("newer", 1, id+1))
 		}

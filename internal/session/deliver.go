@@ -236,7 +236,7 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 		out.expectReceiptLocked(rec, id)
 	}
 
-	if d.qos == 2 && out.expiry != 0 {
+	if out.needsRecord(d) && len(d.copies) == 0 {
 		out.qos2.startLocked(rec, d, id)
 		return
 	}
@@ -246,11 +246,13 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	out.writeOrHoldLocked(rec, d, id)
 }
 
+// needsRecord reports whether a new delivery has to be durable before it is sent.
+func (out *sender) needsRecord(d *delivery) bool { return d.qos == 2 && out.expiry != 0 }
+
 // writeOrHoldLocked sends a message that is in the window, unless it has to wait for older ones.
 func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) {
 	switch {
-	// A resend has no entry if the client has acknowledged its packet ID in the meantime.
-	case len(d.copies) > 0 && out.window.Get(id) != nil:
+	case len(d.copies) > 0:
 		out.writeCopiesLocked(rec, d, *out.window.Get(id))
 	case d.qos == 2:
 		out.qos2.writeLocked(rec, d, id)
@@ -331,10 +333,10 @@ func (out *sender) checkAssignedLocked(rec *store.Record, group string) (read re
 }
 
 // mayContinueLocked reports whether a QoS 1 or 2 delivery that had to wait is still to be sent. The
-// client may have acknowledged its packet ID in the meantime, which removes or releases its entry.
+// client may have acknowledged a QoS 2 resend in the meantime, which removes or releases its entry.
 func (out *sender) mayContinueLocked(b *pendingDelivery) bool {
 	e := out.window.Get(b.id)
-	return e != nil && !e.Released && !out.isRevokedLocked(b, e)
+	return e != nil && e.At == b.rec.Position && !e.Released && !out.isRevokedLocked(b, e)
 }
 
 // isRevokedLocked reports whether the client has lost permission to read the message in b since the

@@ -182,13 +182,15 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 // decided when it was queued, and it is delivered even if no subscription matches any longer.
 func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	// The subscriptions start after the carrier, so only a record without an offset matches them.
-	matching, _ := out.mergeMatchingLocked(&store.Record{Position: store.Position{Offset: -1}, Topic: rec.Topic})
+	matching, _ := out.mergeMatchingLocked(&store.Record{Position: store.Position{Offset: -1}, Topic: rec.Topic, QoS: rec.QoS})
 	// An export does not say which group a message in flight came through.
 	for _, s := range out.subs.indexLocked(out.id).shared {
 		matching.withPublisher = matching.withPublisher || (s.WithPublisher && topic.Match(s.Filter, rec.Topic))
 	}
-	d := delivery{retain: rec.Retain, ids: matching.ids, copies: matching.copies, withPublisher: matching.withPublisher}
-	d.setQoS(rec.QoS)
+	d := delivery{qos: rec.QoS, retain: rec.Retain, ids: matching.ids, copies: matching.copies, withPublisher: matching.withPublisher}
+	if matching.qos != rec.QoS { // the subscriptions have changed, so they cannot decide for a copy
+		d.setQoS(rec.QoS)
+	}
 	for i := range d.copies {
 		d.copies[i].retain = rec.Retain
 	}

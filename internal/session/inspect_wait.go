@@ -150,17 +150,15 @@ func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.C
 	return waiting.CatchUp, nil
 }
 
-// awaitsOnlyStoreLocked reports whether none of the QoS 2 deliveries has been recorded yet. It has
-// to compare counts, because inflight.Entry.Recorded is set before the record is durable.
+// awaitsOnlyStoreLocked reports whether the client has got none of the QoS 2 deliveries, because
+// they have not been recorded yet.
 func (q *qos2Sender) awaitsOnlyStoreLocked() bool {
-	inWindow := 0
 	for e := range q.out.window.All() {
-		if e.QoS == 2 {
-			inWindow++
+		if e.QoS == 2 && (e.Sent || e.Resumed || e.Released) {
+			return false
 		}
 	}
-	s := q.state.get()
-	return len(s.unrecorded)+s.recording >= inWindow
+	return q.awaitsStoreLocked()
 }
 
 // isPendingLocked reports whether a packet has yet to be resent.

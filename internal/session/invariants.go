@@ -39,7 +39,6 @@ func (out *sender) checkPublishLocked(rec *store.Record, d *delivery, id uint16)
 	}
 
 	switch e := out.window.Get(id); {
-	case d.qos == 1 && d.dup: // an early PUBACK does not cancel a resend; see wasReceivedLocked
 	case e == nil || e.Released: // [MQTT-4.3.3-6]
 		invariant.Violated("client %q gets the message at %v, but its packet ID %d is not in flight", out.id, rec.Position, id)
 	case d.qos == 2 && !d.dup && out.expiry != 0 && !e.Recorded:

@@ -72,6 +72,11 @@ func TestHeldMessageIsAcknowledged(t *testing.T) {
 		pub.send("last", "", 1)
 		// QoS 1 is not held, so the earlier messages now have their packet IDs
 		old.ack(mqtt.PUBACK, old.wantPublish("last", "", 1).PacketID)
+		old.gone()
+		old, _ = b.connect(mqtt.V311, "old", keep)
+		for i := range mqtt3Window {
+			old.wantPublish("t", fmt.Sprint(i), 2)
+		}
 
 		held := ids[mqtt3Window-1] + 1 // packet IDs are sequential
 		old.ack(mqtt.PUBREC, held)

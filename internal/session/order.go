@@ -141,7 +141,7 @@ func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
 		h := &t.held[0]
 		s.unsentBytes -= heldSize(&h.rec)
 		if o.releaseHeldLocked(h) {
-			o.out.writer.write(&h.rec, &h.delivery, h.id)
+			o.out.writeLocked(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
 	}
@@ -169,7 +169,7 @@ func (o *ordering) releaseHeldLocked(h *heldMessage) bool {
 func (o *ordering) writeLocked(rec *store.Record, d *delivery, id uint16) {
 	t, found := o.state.get().unsent[rec.Topic]
 	if !found {
-		o.out.writer.write(rec, d, id)
+		o.out.writeLocked(rec, d, id)
 		return
 	}
 	h, ok := o.holdLocked(rec, d, id, t.begun)

@@ -73,37 +73,6 @@ func TestHeldQoS0BudgetOfTheNode(t *testing.T) {
 	})
 }
 
-// A client can acknowledge packet IDs that it has not been sent yet. That ends those deliveries,
-// and the messages behind them still arrive.
-func TestAcknowledgmentOfUnsentMessages(t *testing.T) {
-	for _, recorded := range []bool{false, true} {
-		testutil.Simulate(t, fmt.Sprint("recorded=", recorded), func(t *testing.T) {
-			s, stalling := withStalls(t)
-			b := newBroker(t, meta, stalling)
-			pub, _ := b.connect(mqtt.V5, "pub")
-			pub.send("state", "x", 1, retain)
-			sub, _ := b.connect(mqtt.V5, "sub", keep)
-			sub.subscribe("t", 2)
-			var resume func()
-			if recorded {
-				finish := s.keepSend2(1)
-				resume = func() { finish(nil) }
-			} else {
-				resume = s.occupyTask(sub)
-			}
-
-			pub.send("t", "completed", 2)
-			pub.send("t", "acknowledged", 1)
-			pub.send("t", "last", 1)
-			sub.ack(mqtt.PUBCOMP, 1)
-			sub.ack(mqtt.PUBACK, 2)
-			resume()
-			sub.wantPublish("t", "last", 1)
-			sub.nothing()
-		})
-	}
-}
-
 // The last message of a backlog fills the connection, so the QoS 0 message behind it has to wait
 // although no page is left to read.
 func TestHeldQoS0FollowsLastPage(t *testing.T) {

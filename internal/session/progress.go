@@ -42,7 +42,7 @@ func (pr *progressRecorder) trackLocked(e *inflight.Entry, topic string) {
 }
 
 // buildChangeBeforeLocked returns the Progress change that must precede the Send2 change of next,
-// or nil if no older QoS 1 message on its topic needs one.
+// or nil if no QoS 1 copy of it, and no older QoS 1 message on its topic, needs one.
 func (pr *progressRecorder) buildChangeBeforeLocked(next *inflight.Entry) *store.Change {
 	if !pr.hasUnrecordedQoS1 {
 		return nil
@@ -200,11 +200,14 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 		Cursor: pr.out.cursors.Positions(pr.out.env.opts.Router.Done),
 	}
 
-	var reread map[uint32]bool // by inflight.Entry.Topic
+	var reread map[uint32]store.Position // the first message that is read again, by inflight.Entry.Topic
 	for _, e := range pr.out.window.InOrder() {
+		first, isReread := reread[e.Topic]
 		switch {
 		case e.Group != "": // the group tracks it
-		case e.QoS == 1 && e.Topic != 0 && reread[e.Topic]: // not sent yet; see trackLocked
+		// It is not sent yet; see trackLocked. The QoS 1 copies of that first message are listed,
+		// because its Send2 change may follow.
+		case e.QoS == 1 && e.Topic != 0 && isReread && e.At != first:
 			lowerTo(ch.Cursor, e.At)
 			pr.out.window.Get(e.PacketID).Recorded = false
 		case e.QoS == 1:
@@ -214,9 +217,11 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 		case !e.Recorded: // an unrecorded QoS 2 message has to be read again
 			lowerTo(ch.Cursor, e.At)
 			if reread == nil {
-				reread = map[uint32]bool{}
+				reread = map[uint32]store.Position{}
 			}
-			reread[e.Topic] = true
+			if !isReread {
+				reread[e.Topic] = e.At
+			}
 		}
 	}
 

@@ -1,7 +1,10 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -14,12 +17,19 @@ type qos2Sender struct {
 
 type outgoingQoS2 struct {
 	mqtt3         mqtt3QoS2
-	unrecorded    []pendingDelivery // messages in the window that still need a Send2 change
-	recording     int               // Send2 changes that the store has not completed
-	recordingDone chan struct{}     // if not nil, closed when recording reaches 0
-	resumed       []store.Position  // store.Session.Sent2 of the resumed session
+	unrecorded    []unrecordedQoS2 // messages in the window that still need a Send2 change
+	recording     int              // Send2 changes that the store has not completed
+	recordingDone chan struct{}    // if not nil, closed when recording reaches 0
+	resumed       []store.Position // store.Session.Sent2 of the resumed session
 	// deliveries have started only below these positions; see Client.rewindLocked
 	startedBelow []store.Position
+}
+
+// unrecordedQoS2 is a message that waits for its Send2 change.
+type unrecordedQoS2 struct {
+	pendingDelivery
+	// The packet IDs of its QoS 2 copies, if it is split. ordering then holds all of its packets.
+	copyIDs []uint16
 }
 
 // resumeLocked restores store.Session.Sent2.
@@ -52,8 +62,12 @@ func (q *qos2Sender) awaitsStoreLocked() bool {
 func (q *qos2Sender) isFullLocked() bool { return q.state.p != nil && q.state.p.mqtt3.isFull() }
 
 // startLocked starts a delivery to a persistent session, and schedules the task that records it.
-func (q *qos2Sender) startLocked(rec *store.Record, d *delivery, id uint16) {
-	b := q.out.postponeLocked(rec, d, id)
+// ids is its packet ID, or those of its QoS 2 copies.
+func (q *qos2Sender) startLocked(rec *store.Record, d *delivery, ids ...uint16) {
+	b := unrecordedQoS2{pendingDelivery: q.out.postponeLocked(rec, d, ids[0])}
+	if len(d.copies) > 0 {
+		b.copyIDs = slices.Clone(ids)
+	}
 	q.out.order.noteUnsentLocked(rec, &b.delivery)
 	s := q.state.edit()
 	s.unrecorded = append(s.unrecorded, b)
@@ -84,19 +98,11 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 
 	s := q.state.edit()
 	b := s.unrecorded[0]
-	s.unrecorded[0] = pendingDelivery{} // or the array would keep the payload in memory
+	s.unrecorded[0] = unrecordedQoS2{} // or the array would keep the payload in memory
 	s.unrecorded = s.unrecorded[1:]
-	e := q.out.window.Get(b.id)
-	if e == nil { // acknowledged before it was sent, but later messages may be waiting for it
-		q.out.order.noteSentLocked(&b.rec, &b.delivery)
-		q.out.mu.Unlock()
-		return true, true
-	}
-
-	progress := q.out.progress.buildChangeBeforeLocked(e)
-	e.Recorded = true
+	progress := q.out.progress.buildChangeBeforeLocked(q.out.window.Get(b.id))
+	ch := store.Change{Kind: store.Send2, Client: q.out.id, Inflight: q.setRecordedLocked(&b, true)}
 	s.recording++
-	ch := store.Change{Kind: store.Send2, Client: q.out.id, Inflight: []store.Inflight{e.Inflight}}
 	q.out.mu.Unlock()
 
 	if progress != nil {
@@ -106,10 +112,24 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 	return true, true
 }
 
+// setRecordedLocked sets inflight.Entry.Recorded for the QoS 2 packets of b, and returns them.
+func (q *qos2Sender) setRecordedLocked(b *unrecordedQoS2, recorded bool) (packets []store.Inflight) {
+	ids := b.copyIDs
+	if ids == nil {
+		ids = []uint16{b.id}
+	}
+	for _, id := range ids {
+		e := q.out.window.Get(id) // the client cannot acknowledge it before it is sent
+		e.Recorded = recorded
+		packets = append(packets, e.Inflight)
+	}
+	return packets
+}
+
 // qos2Recorded sends a QoS 2 message once its Send2 change is durable.
 type qos2Recorded struct {
 	out *sender
-	b   pendingDelivery
+	b   unrecordedQoS2
 }
 
 // Appended implements store.Completion.
@@ -119,16 +139,20 @@ func (r *qos2Recorded) Appended(_ uint64, _ store.Position, err error) {
 	defer out.mu.Unlock()
 
 	out.qos2.noteRecordedLocked()
-	e := out.window.Get(r.b.id)
-	if e != nil && err != nil { // e is nil if the client has acknowledged its packet ID too early
+	if err != nil {
 		// The delivery has not started, so the next connection has to read the message again.
-		e.Recorded = false
+		out.qos2.setRecordedLocked(&r.b, false)
 	}
 
 	if !out.continuesAfterLocked(err) {
 		return
 	}
-	out.qos2.writePendingLocked(&r.b)
+	if r.b.copyIDs == nil {
+		out.qos2.writePendingLocked(&r.b.pendingDelivery)
+	} else {
+		out.order.noteSentLocked(&r.b.rec, &r.b.delivery)
+		out.order.sendCopiesLocked()
+	}
 	out.releasePayloadsLocked()
 }
 
@@ -180,7 +204,7 @@ func (q *qos2Sender) writeLocked(rec *store.Record, d *delivery, id uint16) {
 			return
 		}
 	}
-	q.out.writer.write(rec, d, id)
+	q.out.writeLocked(rec, d, id)
 	q.out.order.noteSentLocked(rec, d)
 }
 
@@ -209,25 +233,40 @@ func (q *qos2Sender) writeHeldLocked(id uint16) {
 	}
 }
 
-// pubrec handles PUBREC. For a persistent session, the PUBREC is made durable before PUBREL is
-// sent. A reason code of 0x80 or above ends the delivery [MQTT-4.3.3-4].
+// pubrec handles PUBREC. A reason code of 0x80 or above ends the delivery [MQTT-4.3.3-4].
 func (q *qos2Sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 	q.out.mu.Lock()
-	e := q.out.window.Get(id)
-	if e == nil {
+	switch e := q.out.window.Get(id); {
+	case e == nil:
 		q.out.sendAckLocked(q.out.ackPacketLocked(mqtt.PUBREL, id, mqtt.PacketIDNotFound))
 		q.out.mu.Unlock()
-		return nil
-	}
-	if e.QoS != 2 {
+	case !q.out.isAnswerLocked(mqtt.PUBREC, e):
+		q.out.mu.Unlock()
+	case e.QoS != 2:
 		q.out.mu.Unlock()
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREC for a QoS 1 message"}
-	}
-	if code >= mqtt.UnspecifiedError {
+	case code >= mqtt.UnspecifiedError:
 		q.out.mu.Unlock()
-		return q.pubcomp(id)
+		return q.complete(mqtt.PUBREC, id)
+	default:
+		q.releaseAndUnlock(e)
 	}
+	return nil
+}
 
+// release sends PUBREL for a delivery whose message will not be sent.
+func (q *qos2Sender) release(id uint16) {
+	q.out.mu.Lock()
+	if e := q.out.window.Get(id); e != nil {
+		q.releaseAndUnlock(e)
+		return
+	}
+	q.out.mu.Unlock()
+}
+
+// releaseAndUnlock sends PUBREL for e. For a persistent session, it first makes that step durable.
+func (q *qos2Sender) releaseAndUnlock(e *inflight.Entry) {
+	id := e.PacketID
 	e.Released = true
 	// A session that was resumed with an expiry of 0 is never resumed again. Its old deliveries
 	// must not wait for the store, because the new ones would overtake them [MQTT-4.6.0-4]. The
@@ -237,13 +276,12 @@ func (q *qos2Sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 		q.out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		q.writeHeldLocked(id)
 		q.out.mu.Unlock()
-		return nil
+		return
 	}
 
 	ch := store.Change{Kind: store.Pubrec, Client: q.out.id, Inflight: []store.Inflight{e.Inflight}}
 	q.out.mu.Unlock()
 	q.out.env.opts.Store.Change(&ch, pubrecStored{q.out}, uint64(id))
-	return nil
 }
 
 // pubrecStored sends PUBREL once the client's PUBREC is durable. The token is the packet ID.
@@ -259,10 +297,12 @@ func (p pubrecStored) Appended(id uint64, _ store.Position, err error) {
 	}
 }
 
-// pubcomp completes a QoS 2 delivery. It holds changeMu so that the completion reaches the session
-// log before the next delivery that reuses the packet ID. If the order were reversed, the
-// completion would apply to the new delivery.
-func (q *qos2Sender) pubcomp(id uint16) error {
+func (q *qos2Sender) pubcomp(id uint16) error { return q.complete(mqtt.PUBCOMP, id) }
+
+// complete ends a QoS 2 delivery after a packet of type t. It holds changeMu so that the completion
+// reaches the session log before the next delivery that reuses the packet ID. If the order were
+// reversed, the completion would apply to the new delivery.
+func (q *qos2Sender) complete(t mqtt.Type, id uint16) error {
 	if !q.out.changeMu.TryLock() {
 		q.out.conn.Waits() // the holder of changeMu may be waiting for the store
 		q.out.changeMu.Lock()
@@ -271,7 +311,7 @@ func (q *qos2Sender) pubcomp(id uint16) error {
 
 	q.out.mu.Lock()
 	e := q.out.window.Get(id)
-	if e == nil {
+	if e == nil || !q.out.isAnswerLocked(t, e) {
 		q.out.mu.Unlock()
 		return nil
 	}

@@ -24,7 +24,7 @@ type resender struct {
 
 type resendState struct {
 	queue    []inflight.Entry // sent before any other message, in order [MQTT-4.4.0-1]
-	deferred []inflight.Entry // resends that wait for an unavailable queue, or for their packet ID
+	deferred []inflight.Entry // resends that wait for an unavailable queue
 	retrying bool             // the timer of retryLaterLocked is running
 	err      error            // why it was last started; nil once the session has caught up
 }
@@ -32,7 +32,7 @@ type resendState struct {
 // resumeLocked puts the in-flight messages of a stored session into the window, and queues them.
 func (r *resender) resumeLocked(old *store.Session) {
 	for _, in := range orderForResend(old.Inflight) {
-		r.out.window.Restore(inflight.Entry{Inflight: in, Recorded: true})
+		r.out.window.Restore(inflight.Entry{Inflight: in, Recorded: true, Resumed: true})
 	}
 	r.queueWindowLocked()
 	r.dupBelow = old.SentUpTo
@@ -56,6 +56,24 @@ func (r *resender) queueWindowLocked() {
 func (r *resender) enqueueLocked(e inflight.Entry) {
 	s := r.state.edit()
 	s.queue = append(s.queue, e)
+}
+
+// cancelLocked forgets the resend of a delivery that the client has completed. It would otherwise
+// count as room in the window; see sender.countUnacknowledgedLocked.
+func (r *resender) cancelLocked(id uint16) {
+	if s := r.state.p; s != nil {
+		s.queue, s.deferred = withoutPacketID(s.queue, id), withoutPacketID(s.deferred, id)
+	}
+}
+
+// withoutPacketID moves the entries before the one that it removes, which is usually the first.
+func withoutPacketID(list []inflight.Entry, id uint16) []inflight.Entry {
+	i := slices.IndexFunc(list, func(e inflight.Entry) bool { return e.PacketID == id })
+	if i < 0 {
+		return list
+	}
+	copy(list[1:], list[:i])
+	return list[1:]
 }
 
 // countQueuedLocked returns the number of pending resends, without the deferred ones.
@@ -270,11 +288,6 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 	case errors.Is(err, store.ErrUnavailable):
 		r.deferLocked(e, err)
 		return publishHandled
-	// An early PUBACK has freed the packet ID. Until it is free again, the client's answer to the
-	// resend, or abandoning the resend, would end the other delivery [MQTT-2.2.1-4].
-	case r.isPacketIDReusedLocked(e):
-		r.deferLocked(e, nil)
-		return publishHandled
 	case errors.Is(err, store.ErrExpired):
 		return publishDeleted
 	case err != nil:
@@ -332,24 +345,15 @@ func (r *resender) putBackLocked(e *inflight.Entry) {
 	s.queue = slices.Insert(s.queue, 0, *e)
 }
 
-// wasReceivedLocked reports whether the client has sent PUBREC for e since e was queued. A PUBACK
-// does not cancel a resend, because after a crash its packet ID may belong to another message.
+// wasReceivedLocked reports whether the client has sent PUBREC for e since e was queued. If it has
+// also completed e during the read, another message may already have the packet ID.
 func (r *resender) wasReceivedLocked(e *inflight.Entry) bool {
 	current := r.out.window.Get(e.PacketID)
-	isCompleted := current == nil || r.isPacketIDReusedLocked(e)
-	return e.QoS == 2 && (isCompleted || current.Released)
+	return current == nil || current.Released || current.At != e.At
 }
 
-// isPacketIDReusedLocked reports whether another message has the packet ID of e. That can happen if
-// the client acknowledges e while it is deferred or being read.
-func (r *resender) isPacketIDReusedLocked(e *inflight.Entry) bool {
-	current := r.out.window.Get(e.PacketID)
-	return current != nil && current.At != e.At
-}
-
-// deferLocked postpones a resend, usually because its queue is unavailable. Newer messages from
-// that queue wait for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other queues
-// are not affected.
+// deferLocked postpones a resend whose queue is unavailable. Newer messages from that queue wait
+// for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other queues continue.
 func (r *resender) deferLocked(e *inflight.Entry, err error) {
 	s := r.state.edit()
 	s.deferred = append(s.deferred, *e)
@@ -395,7 +399,7 @@ func (r *resender) abandon(e *inflight.Entry, requeue bool) {
 	if e.QoS == 2 {
 		// The client may have received the message on an earlier connection. Without a PUBREL it
 		// would keep the packet ID, and discard the next message with that ID [MQTT-4.3.3-10].
-		_ = r.out.qos2.pubrec(e.PacketID, mqtt.Success) // fails only for a QoS 1 message
+		r.out.qos2.release(e.PacketID)
 		return
 	}
 
@@ -404,7 +408,7 @@ func (r *resender) abandon(e *inflight.Entry, requeue bool) {
 	r.out.mu.Unlock()
 
 	switch {
-	case !wasInFlight: // a PUBACK has completed the message, so no other member may get it
+	case !wasInFlight: // the connection has ended, and has already returned it to its group
 	case requeue:
 		r.out.env.groups.Requeue(e.Group, []store.Position{e.At})
 	case e.Group != "":

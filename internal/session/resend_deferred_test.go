@@ -1,7 +1,6 @@
 package session
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,51 +77,4 @@ func TestQuietClientOutlastsOutage(t *testing.T) {
 		sub.wantPublish("t", "resent", 1)
 		sub.wantPublish("t", "missed", 1)
 	})
-}
-
-// The client acknowledges a QoS 1 message whose resend is deferred, and another message gets its
-// packet ID. The old message must neither be sent under that ID nor end the new delivery.
-func TestDeferredResendLeavesReusedPacketIDAlone(t *testing.T) {
-	for _, expires := range []bool{false, true} {
-		testutil.Simulate(t, fmt.Sprint("expires=", expires), func(t *testing.T) {
-			useSeveralQueues(t)
-			o, outage := withOutages()
-			b := newBroker(t, outage, wrapping(func(s store.Store) store.Store { return wrappedIDs{s} }))
-			other := topicIn((queueOf("t") + 1) % queues)
-			sub, _ := b.connect(mqtt.V5, "sub", keep)
-			sub.subscribe("t", 1)
-			sub.subscribe(other, 1)
-			pub, _ := b.connect(mqtt.V5, "pub")
-			for _, payload := range []string{"acknowledged", "later"} {
-				pub.send("t", payload, 1, expiresInAMinute)
-				sub.wantPublish("t", payload, 1)
-			}
-			sub.gone()
-
-			o.set(queueOf("t"), true)
-			sub, _ = b.connect(mqtt.V5, "sub", keep)
-			sub.ack(mqtt.PUBACK, 2)
-			pub.send(other, "new", 1)
-			newer := sub.wantPublish(other, "new", 1)
-			if newer.PacketID != 2 {
-				t.Fatalf("the new message has the packet ID %d, so the test proves nothing", newer.PacketID)
-			}
-			if expires {
-				b.clock.move(2 * time.Minute)
-			}
-			o.set(queueOf("t"), false)
-			testutil.WaitUntil(time.Now().Add(2 * cursor.RetryAfter))
-			sub.nothing()
-
-			if expires {
-				sub.gone()
-				sub, _ = b.connect(mqtt.V5, "sub", keep)
-				sub.wantPublish(other, "new", 1)
-				return
-			}
-			sub.accept(newer)
-			sub.wantPublish("t", "acknowledged", 1)
-			sub.wantPublish("t", "later", 1)
-		})
-	}
 }

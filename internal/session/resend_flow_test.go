@@ -109,22 +109,6 @@ func TestGroupContinuesAfterResends(t *testing.T) {
 	})
 }
 
-// A client may acknowledge a message before its resend, which then has no entry to split.
-func TestResendAfterEarlyPubackIsNotSplit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t)
-		_, pub := b.overlapping(1, keep)
-		sub := b.resumeWithoutCopies()
-		pub.send("a/b", "x", 1)
-		sent := sub.wantCopy("x", 1)
-		b.restart()
-
-		sub = b.resumeFull("sub")
-		sub.accept(sent)
-		sub.drain("x")
-	})
-}
-
 // wrappedIDs is a store that returns the packet IDs of a session in descending order, as they are
 // after they have wrapped around.
 type wrappedIDs struct{ store.Store }

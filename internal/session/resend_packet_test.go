@@ -40,7 +40,7 @@ func TestResendRepeatsThePacket(t *testing.T) {
 		},
 		"QoS 2 for two subscriptions": func(b *broker, sub *client) {
 			sub.subscribeAs(1, "a/b", 2)
-			sub.subscribeAs(2, "a/+", 2)
+			sub.subscribeAs(1, "a/+", 2)
 			publish(b, 2)
 		},
 		"shared": func(b *broker, sub *client) {

@@ -21,7 +21,7 @@ func TestGroupMessageThatCannotBeSent(t *testing.T) {
 		expired, denied int64 // a QoS 2 delivery that has started cannot go to another member
 	}{
 		"revoked":                  {change: revoke, want: []string{"t"}, denied: 1},
-		"revoked and acknowledged": {change: revoke, acknowledged: true, denied: 1},
+		"revoked and acknowledged": {change: revoke, acknowledged: true, want: []string{"t"}, denied: 1},
 		"expired":                  {change: func(b *broker) { b.clock.move(time.Hour) }, expired: 1},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {

@@ -59,7 +59,7 @@ func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
 
 			// The window is full after the first copy of "newer".
 			o.set(queueOf(unavailable), true)
-			sub, _ = b.connect(mqtt.V5, "sub", keep, receiveMaximum(5))
+			sub, _ = b.connect(mqtt.V5, "sub", keep, receiveMaximum(6))
 			pub, _ := b.connect(mqtt.V5, "pub")
 			pub.send(other, "two copies", 1)
 			others := []*mqtt.Publish{sub.wantPublish(other, "two copies", 1), sub.wantPublish(other, "two copies", 1)}
@@ -70,11 +70,11 @@ func TestWaitingCopiesAreNotDisplaced(t *testing.T) {
 				sub.accept(p)
 			}
 
-			want := []string{busy, busy, busy, other, other}
+			want := []string{busy, busy, busy, busy, other, other}
 			if next == "resend" {
 				o.set(queueOf(unavailable), false)
 				testutil.WaitUntil(time.Now().Add(2 * cursor.RetryAfter))
-				want = []string{busy, busy, busy, unavailable, unavailable, unavailable}
+				want = []string{busy, busy, busy, busy, unavailable, unavailable, unavailable}
 			} else {
 				pub.send(other, "two copies", 1)
 			}

@@ -20,7 +20,7 @@ type Stored struct {
 	origin   uint64
 	anyOf    []*acl.Permissions // nil allows everything
 	subs     subscriptionSet
-	inflight map[store.Position]bool
+	inflight map[store.Position]byte // the highest QoS in flight
 	sent2    []store.Position
 }
 
@@ -35,7 +35,7 @@ func StoredWithoutNode(o Options) func(*store.Session) *Stored {
 }
 
 func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
-	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
+	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]byte{}}
 	p.sent2, p.subs.ended = s.ValidSent2(), s.Ended()
 	for sub := range s.Filters() {
 		p.subs.put(storedSubscription(s.Client, sub, anyOf))
@@ -44,7 +44,7 @@ func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 	for _, in := range s.Inflight {
 		// A delivery through a group or as a retained message does not replace the regular one.
 		if in.Group == "" && !in.Retained {
-			p.inflight[in.At] = true
+			p.inflight[in.At] = max(p.inflight[in.At], in.QoS)
 		}
 	}
 	return p
@@ -142,12 +142,14 @@ func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
 	var d delivery
 	rec = p.Spelling(rec, "")
 	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.subs.ended, p.origin, nil)
-	return d.qos, d.retain, result == selected && !p.inflight[rec.Position] && waitsInLog(rec.Position, d.qos, p.sent2)
+	// A QoS 1 copy is recorded before the QoS 2 copies of its message, and does not stand for them.
+	return d.qos, d.retain, result == selected && p.inflight[rec.Position] < d.qos && waitsInLog(rec.Position, d.qos, p.sent2)
 }
 
 // UnsentImported reports whether the session has yet to get a message of its imported backlog.
 func (p *Stored) UnsentImported(rec *store.Record) bool {
-	return !p.inflight[rec.Position] && (rec.QoS == 0 || waitsInLog(rec.Position, rec.QoS, p.sent2)) && p.MayReceive(rec.Topic, "")
+	isPending := rec.QoS == 0 || (p.inflight[rec.Position] < rec.QoS && waitsInLog(rec.Position, rec.QoS, p.sent2))
+	return isPending && p.MayReceive(rec.Topic, "")
 }
 
 // MayReceive reports whether the session may read a message that is assigned to it. group is the

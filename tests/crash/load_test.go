@@ -150,7 +150,9 @@ func newWorkload(tr *trial, seed uint64) *workload {
 	for i, v := range []mqtt.Version{v311, v5, v5} {
 		m := c.subscriber(fmt.Sprintf("g%d", i), v, []filter{{"$share/group/" + load + "/#", 2}},
 			subscriber{maxDelayedAcks: 10 * i, dropOneIn: 400})
-		m.ledger = c.group
+		for id := range m.ledgers {
+			m.ledgers[id] = c.group
+		}
 	}
 	for i, v := range []mqtt.Version{mqtt.V31, v311, v5, v5} {
 		c.churners = append(c.churners, &churner{peer: c.peer(fmt.Sprintf("w%d", i), v, 0)})
@@ -180,7 +182,14 @@ func (c *workload) subscriber(id string, v mqtt.Version, filters []filter, like 
 	s := like
 	s.peer = c.peer(id, v, like.window)
 	s.filters = filters
-	s.ledger = newSessionLedger(matchingStreams(c.tr.streams, func(st *stream) bool { _, ids := s.granted(st); return len(ids) > 0 }))
+	s.ledgers = map[uint32]ledger{}
+	for i := range filters {
+		id := uint32(i + 1)
+		if v != mqtt.V5 {
+			id = 0
+		}
+		s.ledgers[id] = newSessionLedger(matchingStreams(c.tr.streams, func(st *stream) bool { qos, _ := s.granted(st, id); return qos > 0 }))
+	}
 	c.subscribers = append(c.subscribers, &s)
 	return &s
 }
@@ -257,8 +266,10 @@ func (c *workload) report(t *testing.T) {
 	}
 	for _, s := range c.subscribers {
 		got += int64(s.got)
-		if a, ok := s.ledger.(*sessionLedger); ok {
-			dups += int64(a.dups)
+		for _, l := range s.ledgers {
+			if a, ok := l.(*sessionLedger); ok {
+				dups += int64(a.dups)
+			}
 		}
 	}
 	t.Logf("%d messages acknowledged and delivered in %d deliveries; duplicates: %d at QoS 1, %d within the group",

@@ -15,8 +15,8 @@ import (
 type subscriber struct {
 	peer
 	filters        []filter
-	ledger         ledger
-	maxDelayedAcks int // number of acknowledgments that it may delay until the next tick
+	ledgers        map[uint32]ledger // by subscription identifier
+	maxDelayedAcks int               // number of acknowledgments that it may delay until the next tick
 	// on average, the connection is dropped once in this many packets; 0 for never
 	dropOneIn int
 	// number of broker restarts for which it stays offline after its first few messages
@@ -59,16 +59,23 @@ type pendingAck struct {
 	last bool // the final acknowledgment of a message that arrived on this connection
 }
 
-// granted returns the QoS at which the session receives a stream, and the identifiers of the
-// matching subscriptions.
-func (s *subscriber) granted(st *stream) (qos byte, ids []uint32) {
+// granted returns the QoS at which the session receives a stream with a subscription identifier,
+// and whether it does. An MQTT 3 client gets one packet for all filters, with the identifier 0.
+func (s *subscriber) granted(st *stream, id uint32) (qos byte, ok bool) {
 	for i, f := range s.filters {
-		if f.matches(st) {
-			qos = max(qos, min(f.qos, st.qos))
-			ids = append(ids, uint32(i+1))
+		if f.matches(st) && (s.version != mqtt.V5 || id == uint32(i+1)) {
+			qos, ok = max(qos, min(f.qos, st.qos)), true
 		}
 	}
-	return qos, ids
+	return qos, ok
+}
+
+// missing describes the pending messages, or returns "" if there are none.
+func (s *subscriber) missing() (all string) {
+	for _, l := range s.ledgers {
+		all += l.missing()
+	}
+	return all
 }
 
 // subscribe creates the session, and returns once every filter is acknowledged.
@@ -202,12 +209,12 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 			}
 			l.close()
 			return false, s.failure("received nothing for %s; still missing: %s; %d awaiting PUBREL",
-				testutil.Timeout, s.ledger.missing(), len(s.unreleased))
+				testutil.Timeout, s.missing(), len(s.unreleased))
 		case <-s.tr.ctx.Done():
 			l.close()
 			return false, s.tr.failed()
 		}
-		if last && len(s.pendingAcks) == 0 && len(s.unreleased) == 0 && s.ledger.missing() == "" {
+		if last && len(s.pendingAcks) == 0 && len(s.unreleased) == 0 && s.missing() == "" {
 			s.leave(l)
 			return true, nil
 		}
@@ -276,13 +283,15 @@ func (s *subscriber) publish(p *mqtt.Publish) error {
 		return s.failure("%v", err)
 	}
 	s.note("<- PUBLISH", p.PacketID, m, p.Dup)
-	qos, ids := s.granted(m.stream)
+	qos, ok := s.granted(m.stream, identifierOf(p))
+	if !ok || len(p.SubscriptionIDs) > 1 { // [MQTT-3.3.4-3] [MQTT-3.3.4-5]
+		return s.failure("%s arrived with subscription identifiers %v", m, p.SubscriptionIDs)
+	}
 	if p.QoS != qos {
 		return s.failure("%s arrived with QoS %d, want %d", m, p.QoS, qos)
 	}
-	slices.Sort(p.SubscriptionIDs)
-	if s.version == mqtt.V5 && !slices.Equal(p.SubscriptionIDs, ids) { // [MQTT-3.3.4-3] [MQTT-3.3.4-4]
-		return s.failure("%s arrived with subscription identifiers %v, want %v", m, p.SubscriptionIDs, ids)
+	if qos == 0 {
+		return nil
 	}
 	if _, used := s.unackedQoS1[p.PacketID]; used {
 		return s.failure("%s arrived with packet ID %d, which is still in flight", m, p.PacketID) // [MQTT-2.2.1-4]
@@ -298,6 +307,13 @@ func (s *subscriber) publish(p *mqtt.Publish) error {
 	return s.handleQoS2(p, m)
 }
 
+func identifierOf(p *mqtt.Publish) uint32 {
+	if len(p.SubscriptionIDs) == 0 {
+		return 0
+	}
+	return p.SubscriptionIDs[0]
+}
+
 func (s *subscriber) handleQoS1(p *mqtt.Publish, m message) error {
 	if r := s.unreleased[p.PacketID]; r != nil {
 		return s.failure("%s arrived with packet ID %d, which %s still uses", m, p.PacketID, r)
@@ -305,7 +321,7 @@ func (s *subscriber) handleQoS1(p *mqtt.Publish, m message) error {
 	s.tr.moments.saw(sent1)
 	s.unackedQoS1[p.PacketID] = m
 	s.pendingAcks = append(s.pendingAcks, pendingAck{&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}, m, true})
-	return s.record(m, false, p.Dup)
+	return s.record(m, p)
 }
 
 // handleQoS2 handles a QoS 2 PUBLISH. If its packet ID is still awaiting PUBREL, it is a
@@ -317,7 +333,7 @@ func (s *subscriber) handleQoS2(p *mqtt.Publish, m message) error {
 	switch {
 	case r == nil:
 		s.unreleased[p.PacketID] = &unreleasedMessage{message: m, conn: s.conns}
-		return s.record(m, true, p.Dup)
+		return s.record(m, p)
 	case r.message != m:
 		return s.failure("%s arrived with packet ID %d, which %s still uses", m, p.PacketID, r)
 	case r.conn == s.conns:
@@ -330,8 +346,8 @@ func (s *subscriber) handleQoS2(p *mqtt.Publish, m message) error {
 }
 
 // record adds a delivery to the ledger, which checks that redeliveries have DUP set [MQTT-3.3.1-1].
-func (s *subscriber) record(m message, once, dup bool) error {
-	if err := s.ledger.record(m, once, dup); err != nil {
+func (s *subscriber) record(m message, p *mqtt.Publish) error {
+	if err := s.ledgers[identifierOf(p)].record(m, p.QoS == 2, p.Dup); err != nil {
 		return s.failure("%v", err)
 	}
 	return nil

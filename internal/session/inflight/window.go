@@ -21,15 +21,18 @@ type Entry struct {
 	store.Inflight
 	// Recorded is true if the entry is in the session log, so that checkpoints may advance past it.
 	Recorded bool
+	Sent     bool       // its PUBLISH has been sent on this connection
+	Resumed  bool       // an earlier connection may have sent it
 	Receipt  receipt.ID // not zero if the acknowledgment has to be recorded
 	// Topic is a hash of the topic, or 0 if the session does not track the entry's order.
 	Topic uint32
 	order uint64 // sequence number, for InOrder
 }
 
-// Precedes reports whether e is on the topic of other, and was added before it.
+// Precedes reports whether e is on the topic of other, and was added before it, or is another
+// copy of the same message.
 func (e *Entry) Precedes(other *Entry) bool {
-	return e.Topic != 0 && e.Topic == other.Topic && e.order < other.order
+	return e.Topic != 0 && e.Topic == other.Topic && e.order <= other.order
 }
 
 // Window holds the messages in flight to a client, by packet ID. The limit passed to Add bounds its
