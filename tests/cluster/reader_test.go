@@ -23,6 +23,8 @@ type reader struct {
 	unreleased map[uint16]*unreleasedMessage // QoS 2 packet IDs awaiting PUBREL
 	repeats    int                           // number of repeated deliveries
 	suback     chan *mqtt.Suback
+
+	overlap *overlap // nil unless the reader has a second subscription
 }
 
 // streamStats records the deliveries of one stream.
@@ -52,18 +54,20 @@ func newReader(id string, v mqtt.Version, qos byte, filter string, streams []*st
 }
 
 // subscribe subscribes on the current connection and waits for the SUBACK.
-func (r *reader) subscribe() error {
-	r.current().send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(r.filter), QoS: r.qos}}})
+func (r *reader) subscribe() error { return r.subscribeAs(0, r.filter) }
+
+func (r *reader) subscribeAs(id uint32, filter string) error {
+	r.current().send(&mqtt.Subscribe{PacketID: 1, SubscriptionID: id, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: r.qos}}})
 	timeout := time.NewTimer(replyTimeout)
 	defer timeout.Stop()
 	select {
 	case a := <-r.suback:
 		if len(a.Codes) != 1 || byte(a.Codes[0]) != r.qos {
-			return fmt.Errorf("SUBACK for %s has codes %v %s", r.filter, a.Codes, a.Reason)
+			return fmt.Errorf("SUBACK for %s has codes %v %s", filter, a.Codes, a.Reason)
 		}
 		return nil
 	case <-timeout.C:
-		return fmt.Errorf("no SUBACK for %s within %v", r.filter, replyTimeout)
+		return fmt.Errorf("no SUBACK for %s within %v", filter, replyTimeout)
 	}
 }
 
@@ -95,7 +99,7 @@ func (r *reader) handlePublish(l *link, p *mqtt.Publish) {
 	case p.QoS != min(s.qos, r.qos):
 		r.noteFaultLocked("%s arrived with QoS %d", p.Payload, p.QoS)
 	case p.QoS == 1:
-		r.record(s, n, p)
+		r.dispatch(s, n, p)
 		l.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 	case p.QoS == 2:
 		r.handleQoS2(l, s, n, p)
@@ -108,7 +112,7 @@ func (r *reader) handleQoS2(l *link, s *stream, n int, p *mqtt.Publish) {
 	is := r.unreleased[p.PacketID]
 	switch {
 	case is == nil:
-		r.record(s, n, p)
+		r.dispatch(s, n, p)
 		is = &unreleasedMessage{payload: string(p.Payload)}
 		r.unreleased[p.PacketID] = is
 	case is.payload != string(p.Payload):
@@ -119,7 +123,9 @@ func (r *reader) handleQoS2(l *link, s *stream, n int, p *mqtt.Publish) {
 		r.noteFaultLocked("%s was retransmitted without DUP", p.Payload) // [MQTT-3.3.1-1]
 	}
 	is.conn = l.number
-	l.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
+	if !r.overlap.withholds(l, p) {
+		l.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
+	}
 }
 
 func (r *reader) handlePubrel(l *link, id uint16) {

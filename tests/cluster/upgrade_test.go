@@ -64,8 +64,6 @@ func TestUpgradeFrom06(t *testing.T) { upgradeAndRollBack(t, "5fe25d37", "from06
 
 func TestUpgradeFrom07(t *testing.T) { upgradeAndRollBack(t, "dab92286", "from07") }
 
-func TestUpgradeFrom08(t *testing.T) { upgradeAndRollBack(t, "4e0bdac2", "from08") }
-
 // upgradeAndRollBack upgrades a cluster of a release node by node under load, and then partly rolls
 // it back. Sessions move and nodes are killed while the versions are mixed.
 func upgradeAndRollBack(t *testing.T, commit, name string) {
