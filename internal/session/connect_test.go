@@ -151,7 +151,7 @@ func TestConnectSessionPresent(t *testing.T) {
 			b.clock.move(time.Hour + time.Second)
 			b.start()
 		}, false},
-		{"offline for longer than the maximum expiry", mqtt.V311, keep, keep, func(b *broker) { b.clock.move(8 * 24 * time.Hour) }, false},
+		{"offline for longer than the maximum expiry", mqtt.V311, keep, keep, func(b *broker) { b.clock.move(31 * 24 * time.Hour) }, false},
 	}
 	for _, test := range tests {
 		testutil.Simulate(t, test.name, func(t *testing.T) {

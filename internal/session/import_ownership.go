@@ -21,7 +21,7 @@ func (m *Manager) Reserve(id string) (release func()) {
 			return func() { m.forget(own) }
 		}
 	}
-	m.removeIfExpired(id, m.now()) // the import would replace it without counting its backlog
+	m.removeIfExpired(id, m.now(), connectLimits()) // the import would replace it without counting its backlog
 	c := newPlaceholder(m, id)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -30,7 +30,7 @@ func (c *Client) replaceSession(old *store.Session, remove func() error) error {
 		why = drop.SessionExpired
 	}
 
-	lost := c.m.countBacklog(old, connectCountTime)
+	lost := c.m.countBacklog(old, connectLimits())
 	if err := remove(); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (m *Manager) connectOver(before *store.Session, ch *store.Change) (*store.S
 	// The session may still expire before the store decides, by a clock that is not ours.
 	old, err := m.opts.Store.Connect(ch)
 	if err == nil && old == nil && !ch.Clean && before.ExpiresAt <= m.now()+store.ClockSkew {
-		m.reportLoss(m.countBacklog(before, connectCountTime), drop.SessionExpired)
+		m.reportLoss(m.countBacklog(before, connectLimits()), drop.SessionExpired)
 	}
 	return old, err
 }
@@ -70,7 +70,7 @@ func (m *Manager) connectOverExpired(ch store.Change) (*store.Session, error) {
 	}
 	var lost *backlogLoss
 	if expired != nil && m.isExpired(expired) {
-		lost = m.countBacklog(expired, connectCountTime)
+		lost = m.countBacklog(expired, connectLimits())
 	}
 	if lost == nil {
 		return m.opts.Store.Connect(&ch)

@@ -12,13 +12,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The limits of one count. If it reaches one of them, its result is a minimum.
 const (
 	maxCountedMessages = 10_000
 	maxCountedBytes    = 32 << 20
-	// A count normally takes far less. It waits if the node has yet to index a part of the log.
-	connectCountTime = time.Second
-	sweepCountTime   = 10 * time.Second
+	// maxFullCounts is how many sessions one sweep can count up to those limits. More sessions share
+	// the same total, so that the sweep keeps up with a fleet that abandons large backlogs.
+	maxFullCounts = 32
 
 	// maxLostTopics limits the topics of one loss that the ledger learns, because it has little
 	// room. The messages on further topics are counted without them.
@@ -29,6 +28,24 @@ var (
 	errCountLimit = errors.New("the backlog is too large to count")
 	errTrimmed    = errors.New("RocketMQ has already deleted part of the log that the session had not read")
 )
+
+// countLimits end a count, whose result is then a minimum. The timeout matters only if the store is
+// slow, or the node has yet to index a part of the log.
+type countLimits struct {
+	messages, bytes int
+	timeout         time.Duration
+}
+
+// connectLimits returns the limits of a count that a client waits for.
+func connectLimits() countLimits {
+	return countLimits{maxCountedMessages, maxCountedBytes, time.Second}
+}
+
+// sweepLimits returns the limits for each of the sessions of one sweep.
+func sweepLimits(sessions int) countLimits {
+	sessions = max(sessions, maxFullCounts)
+	return countLimits{maxCountedMessages * maxFullCounts / sessions, maxCountedBytes / sessions * maxFullCounts, 10 * time.Second}
+}
 
 // backlogCounting is the state that all counts share.
 type backlogCounting struct {
@@ -81,14 +98,14 @@ func (l *backlogLoss) add(recipient, name string) {
 // countBacklog counts the pending messages of a stored session, and of the groups that would end
 // with it. It returns nil if there are certainly none. It reads through the topic index, so the
 // messages of other clients cost it nothing.
-func (m *Manager) countBacklog(s *store.Session, timeout time.Duration) *backlogLoss {
+func (m *Manager) countBacklog(s *store.Session, limits countLimits) *backlogLoss {
 	// Without an expiry interval, the client has asked for the session to end with its connection.
 	if s.Expiry == 0 || len(s.Subscriptions)+len(s.Inflight) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(m.counting.ctx, timeout)
+	ctx, cancel := context.WithTimeout(m.counting.ctx, limits.timeout)
 	defer cancel()
-	c := backlogCount{m: m, ctx: ctx, backlogLoss: backlogLoss{client: s.Client, principal: s.Principal}}
+	c := backlogCount{m: m, ctx: ctx, left: limits, backlogLoss: backlogLoss{client: s.Client, principal: s.Principal}}
 
 	// Groups.Forget counts the deliveries that came through a group.
 	own := slices.DeleteFunc(slices.Clone(s.InflightMessages()), func(in store.Inflight) bool { return in.Group != "" })
@@ -108,9 +125,9 @@ func (m *Manager) countBacklog(s *store.Session, timeout time.Duration) *backlog
 // backlogCount is the state of one call to countBacklog.
 type backlogCount struct {
 	backlogLoss
-	m               *Manager
-	ctx             context.Context
-	examined, bytes int
+	m    *Manager
+	ctx  context.Context
+	left countLimits
 }
 
 // note records why the count is incomplete, unless err is nil.
@@ -145,7 +162,7 @@ func (c *backlogCount) addReader(recipient string, s *store.Session, inflight []
 
 func (c *backlogCount) addAll(recipient string, all iter.Seq2[*store.Record, error], isPending func(*store.Record) bool) {
 	for rec, err := range all {
-		if c.examined >= maxCountedMessages || c.bytes >= maxCountedBytes {
+		if c.left.messages <= 0 || c.left.bytes <= 0 {
 			c.note(errCountLimit)
 			return
 		}
@@ -154,14 +171,15 @@ func (c *backlogCount) addAll(recipient string, all iter.Seq2[*store.Record, err
 			continue
 		}
 
-		c.examined, c.bytes = c.examined+1, c.bytes+len(rec.Payload)
+		c.left.messages--
+		c.left.bytes -= len(rec.Payload)
 		if isPending(rec) {
 			c.add(recipient, rec.Topic)
 		}
 	}
 }
 
-// limitedReads makes the counts take turns at reading. A count that waits for the index has no turn.
+// limitedReads makes the counts take turns at reading. Waiting for the index takes no turn.
 type limitedReads struct {
 	store.Log
 	count *backlogCount

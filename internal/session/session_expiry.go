@@ -23,6 +23,7 @@ func (m *Manager) sweep() {
 
 	// The removals share their syncs, as the CONNECTs that created the sessions did. One at a time,
 	// they would fall behind a fleet that keeps changing its client IDs.
+	limits := sweepLimits(len(ids))
 	finished := make(chan struct{}, maxConcurrentRemovals)
 	for running := 0; (running > 0 || len(ids) > 0) && m.counting.ctx.Err() == nil; {
 		if len(ids) > 0 && running < maxConcurrentRemovals {
@@ -30,7 +31,7 @@ func (m *Manager) sweep() {
 			ids = ids[1:]
 			running++
 			m.stopped.Go(func() {
-				m.removeIfExpired(id, now.UnixMilli())
+				m.removeIfExpired(id, now.UnixMilli(), limits)
 				finished <- struct{}{}
 			})
 			continue
@@ -46,7 +47,7 @@ func (m *Manager) sweep() {
 }
 
 // removeIfExpired removes a session if it had expired by the given time.
-func (m *Manager) removeIfExpired(id string, by int64) {
+func (m *Manager) removeIfExpired(id string, by int64, limits countLimits) {
 	// The client may visit another node at any moment. The revision makes the store reject the
 	// removal in that case, so it has to be read before the session.
 	revision, err := m.opts.Store.Revision(id)
@@ -55,7 +56,7 @@ func (m *Manager) removeIfExpired(id string, by int64) {
 			if old.ExpiresAt == 0 || old.ExpiresAt > by {
 				return
 			}
-			err = m.removeExpired(old, revision)
+			err = m.removeExpired(old, revision, limits)
 		})
 	}
 
@@ -66,11 +67,11 @@ func (m *Manager) removeIfExpired(id string, by int64) {
 }
 
 // removeExpired removes an expired session and reports its backlog, or leaves it to a later sweep.
-func (m *Manager) removeExpired(old *store.Session, revision uint64) error {
+func (m *Manager) removeExpired(old *store.Session, revision uint64, limits countLimits) error {
 	if m.outlivesExpiredMembers(old) {
 		return nil
 	}
-	lost := m.countBacklog(old, sweepCountTime)
+	lost := m.countBacklog(old, limits)
 	if m.counting.ctx.Err() != nil { // the shutdown may have cut the count short
 		return nil
 	}

@@ -75,7 +75,7 @@ func TestLaggingSweepKeepsARenewedSession(t *testing.T) {
 		lagging.setPaused(true)
 		cl, _ = current.connect(mqtt.V5, "c", keep)
 		cl.gone()
-		go lagging.m.removeIfExpired("c", math.MaxInt64)
+		go lagging.m.removeIfExpired("c", math.MaxInt64, sweepLimits(1))
 		testutil.Settle(t)
 		lagging.setPaused(false)
 		time.Sleep(time.Second)

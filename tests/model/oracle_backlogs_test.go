@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// sweepTime is how long a healthy broker may take to remove an expired session and count its backlog.
+// sweepTime is how long a healthy broker may take to count and remove an expired session.
 const sweepTime = 3 * time.Second
 
 // checkLostBacklogs requires that the pending messages of the sessions that have expired are

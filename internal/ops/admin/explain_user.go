@@ -45,7 +45,8 @@ func (e *explainer) explainAbsentUser() bool {
 	if !e.checkUser(user) {
 		return false
 	}
-	if e.lastEnd() != nil { // a client was refused before it got an ID
+	// A client was refused before it got an ID, or its session has ended.
+	if e.lastEnd() != nil || e.lostBacklog() != nil {
 		return e.explainAbsence()
 	}
 	e.unknown("only recent events are kept, and none of them names this user")
