@@ -36,7 +36,9 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 					count += step.large
 					began := time.Now()
 					for s := edge.status(); s.SetAside+int(s.Dropped) != count; s = edge.status() {
-						if time.Since(began) > 25*time.Second { // less than hungTimeout
+						// Each attempt ends when the remote broker closes. Only the first message needs
+						// several, and none waits for hungTimeout.
+						if time.Since(began) > time.Duration(step.large+4)*7*time.Second {
 							t.Fatalf("%d large messages: %+v", count, s)
 						}
 						time.Sleep(time.Second)
