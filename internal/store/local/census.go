@@ -177,7 +177,11 @@ func (r *reclaimer) countInView(c *census) error {
 		return err
 	}
 	return view.EachDelayed(r.view.db, store.DelayedQuery{}, func(d *store.Delayed) error {
-		return add(store.NewPublisher(d.Publisher, d.User), recordHeader+store.DelayedKeyLength+d.Size())
+		size := d.Size()
+		if _, isStub := r.view.delayedStub(d); isStub {
+			_, _, size = store.SplitDelayedKey(d.Key)
+		}
+		return add(store.NewPublisher(d.Publisher, d.User), recordHeader+store.DelayedKeyLength+size)
 	})
 }
 

@@ -33,11 +33,11 @@ func MeasureView(o Options) (total, copied int64, err error) {
 }
 
 // MeasureValues returns the size of the largest value in the view, and the total size of the
-// fragments of retained messages.
+// fragments of retained and delayed messages.
 func (s *Store) MeasureValues() (largest, fragments int, err error) {
 	err = kv.Range(s.view.db, nil, nil, func(key, value []byte) error {
 		largest = max(largest, len(value))
-		if key[0] == keyFragment {
+		if key[0] == keyFragment || key[0] == keyDelayedFragment {
 			fragments += len(value)
 		}
 		return nil

@@ -17,11 +17,11 @@ import (
 // compaction comes near its key. The view therefore never gets a large message as one value.
 // Its usual key holds a stub, which is the record without its properties and payload. The header of
 // a stub is unchanged, so its length and checksum are those of the whole body. That body is stored
-// in fragments, whose keys consist of a kind, the message's offset and a position in the body.
+// in fragments, whose keys consist of a prefix for the message and a position in the body.
 //
 // The fragments of a kept message directly follow its stub, in the same table. Those of a retained
 // message have the kind keyFragment. They are written before the transaction that adds the stub,
-// and deleted by the one that removes it.
+// and deleted by the one that removes it. See delayed.go for those of a delayed message.
 //
 // Before segment version 4, every message was stored whole. Readers accept both forms.
 
@@ -30,8 +30,11 @@ const fragmentSize = 32 << 10
 // errRemoved means that a message has left the view since its stub was read.
 var errRemoved = errors.New("the message is no longer in the view")
 
-func fragmentKey(kind byte, offset int64, pos int) []byte {
-	return binary.BigEndian.AppendUint32(view.NumberKey(kind, offset, ""), uint32(pos))
+// fragmentsOf returns the prefix of the fragments of a kept or retained message.
+func fragmentsOf(kind byte, offset int64) []byte { return view.NumberKey(kind, offset, "") }
+
+func fragmentKey(prefix []byte, pos int) []byte {
+	return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(pos))
 }
 
 // isLarge reports whether readers share the body of the record, and the view stores it as a stub.
@@ -75,28 +78,36 @@ func stubOf(h *header, body []byte) []byte {
 }
 
 // writeFragments passes the fragments of a body to set, in the order of their keys.
-func writeFragments(kind byte, offset int64, body []byte, set func(key, value []byte) error) error {
+func writeFragments(prefix, body []byte, set func(key, value []byte) error) error {
 	for pos := 0; pos < len(body); pos += fragmentSize {
-		if err := set(fragmentKey(kind, offset, pos), body[pos:min(pos+fragmentSize, len(body))]); err != nil {
+		if err := set(fragmentKey(prefix, pos), body[pos:min(pos+fragmentSize, len(body))]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// deleteFragments deletes the fragments of a retained message. A range deletion would be smaller,
-// but a salvage does not understand those.
-func deleteFragments(b *pebble.Batch, h *header) (err error) {
-	for pos := 0; pos < int(h.length) && err == nil; pos += fragmentSize {
-		err = b.DeleteSized(fragmentKey(keyFragment, h.offset, pos), fragmentSize, nil)
+// put writes a fragment outside the transaction, which would otherwise hold a copy of all of them.
+func (v *sessionView) put(key, value []byte) error { return v.db.Set(key, value, pebble.NoSync) }
+
+// deleteFragments deletes the fragments of a body of up to size bytes. A range deletion would be
+// smaller, but a salvage does not understand those.
+func deleteFragments(b *pebble.Batch, prefix []byte, size int64) (err error) {
+	for pos := 0; pos < int(size) && err == nil; pos += fragmentSize {
+		err = b.DeleteSized(fragmentKey(prefix, pos), fragmentSize, nil)
 	}
 	return err
 }
 
+// deleteRetainedFragments deletes the fragments of the retained message with header h.
+func deleteRetainedFragments(b *pebble.Batch, h *header) error {
+	return deleteFragments(b, fragmentsOf(keyFragment, h.offset), int64(h.length))
+}
+
 // readFragments returns the verified body of a stub, or errStored.
-func readFragments(db pebble.Reader, kind byte, h *header, salt uint32) ([]byte, error) {
+func readFragments(db pebble.Reader, prefix []byte, h *header, salt uint32) ([]byte, error) {
 	var body []byte
-	err := kv.Range(db, fragmentKey(kind, h.offset, 0), view.NumberKey(kind, h.offset+1, ""), func(_, value []byte) error {
+	err := kv.Range(db, fragmentKey(prefix, 0), kv.PrefixEnd(prefix), func(_, value []byte) error {
 		if body == nil {
 			body = make([]byte, 0, h.length)
 		}
@@ -121,7 +132,7 @@ func (v *sessionView) loadBody(kind byte, h *header) ([]byte, error) {
 			owner = keptKey(h.offset)
 		}
 
-		body, err := readFragments(v.db, kind, h, v.s.salt)
+		body, err := readFragments(v.db, fragmentsOf(kind, h.offset), h, v.s.salt)
 		if !errors.Is(err, errStored) {
 			return body, err
 		}
@@ -144,20 +155,39 @@ func (v *sessionView) loadRecord(kind byte, h *header) (store.Record, error) {
 	return p.rec, err
 }
 
-// removeStrayFragments deletes the fragments of a retained message whose stub a crash has lost.
-// The replay may not write that stub again, because the log can have lost the record too.
+// removeStrayFragments deletes the fragments whose stub a crash or a repair has lost. The replay
+// may not write that stub again, because the log can have lost the record too.
 func (v *sessionView) removeStrayFragments() error {
-	err := kv.Range(v.db, fragmentKey(keyFragment, v.state.next, 0), []byte{keyFragment + 1}, func(key, _ []byte) error {
-		// After a salvage, the view can have messages that are ahead of its state.
-		offset, _ := view.SplitNumber(key)
-		name, err := kv.Get(v.db, view.NumberKey(keyRetainedAt, offset, ""))
-		if err != nil || name != nil {
-			return err
-		}
-		return v.db.Delete(key, pebble.NoSync)
-	})
+	err := errors.Join(
+		v.removeUnowned(keyFragment, func(name []byte) (bool, error) {
+			topic, err := kv.Get(v.db, append([]byte{keyRetainedAt}, name...))
+			return topic != nil, err
+		}),
+		v.removeUnowned(keyDelayedFragment, func(name []byte) (bool, error) { return view.HasSession(v.db, string(name)) }))
 	if err != nil {
-		return fmt.Errorf("remove an incomplete retained message from the view: %w", err)
+		return fmt.Errorf("remove an incomplete message from the view: %w", err)
 	}
 	return nil
+}
+
+// removeUnowned deletes the fragments of one kind for which isOwned returns false. Its argument is
+// their prefix without the kind.
+func (v *sessionView) removeUnowned(kind byte, isOwned func(name []byte) (bool, error)) error {
+	it, err := v.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
+	if err != nil {
+		return err
+	}
+	for more := it.First(); more && err == nil; {
+		const positionSize = 4
+		prefix := it.Key()[:len(it.Key())-positionSize]
+		var owned bool
+		owned, err = isOwned(prefix[1:])
+		if owned {
+			more = it.SeekGE(kv.PrefixEnd(prefix))
+		} else if err == nil {
+			err = v.db.Delete(it.Key(), pebble.NoSync)
+			more = it.Next()
+		}
+	}
+	return errors.Join(err, it.Close())
 }

@@ -46,7 +46,7 @@ func allRetained(t *testing.T, s *local.Store) (all []store.Record) {
 	}
 }
 
-// expectFragments checks that the view has no large value, and the fragments of n retained frames.
+// expectFragments checks that the view has no large value, and the fragments of n frames.
 func expectFragments(t *testing.T, s *local.Store, n int) {
 	t.Helper()
 	largest, fragments, err := s.MeasureValues()
@@ -172,6 +172,30 @@ func TestLargeKeptMessages(t *testing.T) {
 		check(0)
 		d.acknowledge("away", at[2].Offset) // the table is rewritten with the others
 		check(2)
+	})
+}
+
+func TestLargeDelayedMessage(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{RetentionTime: time.Minute}, func(d *device) {
+		m, done := store.Message{Topic: "t", QoS: 1, Payload: frame(1), Forward: []byte("f")}, store.NewWaiter()
+		d.Delay(&store.Delayed{Publisher: "camera", Due: 1 << 50, Message: m}, done, 0)
+		testutil.Must(d.T, done.Wait())
+		d.pass(5 * time.Minute)
+		d.crash()
+		expectFragments(d.T, d.Store, 1)
+
+		var listed *store.Delayed
+		testutil.Must(d.T, d.EachDelayed(store.DelayedQuery{}, func(found *store.Delayed) bool { listed = found; return true }))
+		loaded, err := d.LoadDelayed(listed.Key)
+		testutil.Must(d.T, err)
+		for _, got := range []*store.Delayed{listed, loaded} {
+			if got.Spent || !bytes.Equal(got.Message.Payload, m.Payload) || !bytes.Equal(got.Message.Forward, m.Forward) {
+				d.Errorf("the message has %d bytes, and is spent: %v", got.Size(), got.Spent)
+			}
+		}
+
+		testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Remove, Client: listed.Key}))
+		expectFragments(d.T, d.Store, 0)
 	})
 }
 

@@ -5,6 +5,7 @@ package local
 //	"0"               how far the view reflects the log (viewState)
 //	"f"               the first offset of the log
 //	"i" block         file positions of a block of offsets (positions.go)
+//	"l" key pos       a fragment of a large delayed message (delayed.go)
 //	"m" topic         a retained message (retained.go)
 //	"n" first level   number of retained messages under that first-level topic
 //	"o" offset        topic of the retained message with that offset
@@ -15,15 +16,16 @@ package local
 //	"y"               summary of the "x" entries (keptState)
 //	"c"               how far the system clock is ahead of the store time (clock.go)
 const (
-	keyState         = '0'
-	keyFirst         = 'f'
-	keyMarks         = 'i'
-	keyRetained      = 'm'
-	keyRetainedCount = 'n'
-	keyRetainedAt    = 'o'
-	keyFragment      = 'p'
-	keyClock         = 'c'
-	keyDetachedWill  = 'v'
-	keyKept          = 'x'
-	keyKeptState     = 'y'
+	keyState           = '0'
+	keyFirst           = 'f'
+	keyMarks           = 'i'
+	keyRetained        = 'm'
+	keyRetainedCount   = 'n'
+	keyRetainedAt      = 'o'
+	keyFragment        = 'p'
+	keyDelayedFragment = 'l'
+	keyClock           = 'c'
+	keyDetachedWill    = 'v'
+	keyKept            = 'x'
+	keyKeptState       = 'y'
 )

@@ -151,7 +151,7 @@ func (r *reclaimer) copyMarked(lists []*recordList) error {
 			if err := table.Set(keptKey(h.offset), value); err != nil || !h.isStub(stub) {
 				return err
 			}
-			return writeFragments(keyKept, h.offset, body, table.Set)
+			return writeFragments(fragmentsOf(keyKept, h.offset), body, table.Set)
 		})
 		if err != nil {
 			return err

@@ -161,7 +161,7 @@ func (r *repairer) repairFiles() (segments, error) {
 }
 
 // changeDuringRepair is change for a view that may lack earlier changes, or reflect later ones.
-func (t *txn) changeDuringRepair(r *repairState, h *header, c *store.Change) (err error) {
+func (t *txn) changeDuringRepair(r *repairState, h *header, body []byte, c *store.Change) (err error) {
 	switch afterHole := h.offset >= r.ChangesFrom; {
 	case !r.ReplayAll && !afterHole:
 	case c.Kind == store.Checkpoint && afterHole:
@@ -184,7 +184,7 @@ func (t *txn) changeDuringRepair(r *repairState, h *header, c *store.Change) (er
 	if err != nil {
 		return err
 	}
-	return t.change(h, c)
+	return t.change(h, body, c)
 }
 
 // finish performs step 6 on the recovered view v. A lossy recovery needs that step too.

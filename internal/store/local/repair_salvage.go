@@ -120,11 +120,11 @@ func (v *viewRepair) salvageStub(db *pebble.DB, t *view.Txn, state *viewState, s
 		return err
 	}
 	h, _ := parseHeader(stub, salt)
-	if _, err := readFragments(db, keyFragment, &h, salt); !errors.Is(err, errStored) {
+	if _, err := readFragments(db, fragmentsOf(keyFragment, h.offset), &h, salt); !errors.Is(err, errStored) {
 		return cmp.Or(err, salvageRetained(t, state, salt, stub))
 	}
 	v.damage.records.Add(1)
-	return deleteFragments(t.Batch(), &h)
+	return deleteRetainedFragments(t.Batch(), &h)
 }
 
 // salvageRetained writes a retained message, and the keys and counts that derive from it.

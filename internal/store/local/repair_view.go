@@ -214,14 +214,15 @@ func keptOffset(key []byte, end int64) int64 {
 
 // describe says what kinds of data the gaps may have held.
 func (v *viewRepair) describe(lacksKept bool) string {
+	mayLackKind := func(kind byte) bool { return v.mayLack([]byte{kind}, []byte{kind + 1}) }
 	var lost []string
 	if lacksKept {
 		lost = append(lost, "pending messages")
 	}
-	if v.mayLack([]byte{keyRetained}, []byte{keyRetained + 1}) || v.mayLack([]byte{keyFragment}, []byte{keyFragment + 1}) {
+	if mayLackKind(keyRetained) || mayLackKind(keyFragment) {
 		lost = append(lost, "retained messages")
 	}
-	if view.MayLackSessions(v.mayLack) || v.mayLack([]byte{keyDetachedWill}, []byte{keyDetachedWill + 1}) {
+	if view.MayLackSessions(v.mayLack) || mayLackKind(keyDetachedWill) || mayLackKind(keyDelayedFragment) {
 		lost = append(lost, "sessions, wills and delayed messages")
 	}
 	if lost == nil {

@@ -64,7 +64,7 @@ func (r *replayer) apply(h *header, body []byte) error {
 
 	c, err := view.ParseChange(body)
 	if err == nil {
-		err = r.t.changeDuringRepair(r.repair, h, &c)
+		err = r.t.changeDuringRepair(r.repair, h, body, &c)
 	}
 	if err != nil {
 		return fmt.Errorf("apply the change at offset %d: %w", h.offset, err)

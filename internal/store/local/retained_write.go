@@ -75,10 +75,8 @@ func (t *txn) retain(h *header, body []byte) error {
 	if !h.isStub(stub) {
 		return nil
 	}
-
-	// The fragments bypass the transaction, which would hold a copy of all of them.
 	t.retained.fragmented = append(t.retained.fragmented, *h)
-	return writeFragments(keyFragment, h.offset, body, func(key, value []byte) error { return t.v.db.Set(key, value, pebble.NoSync) })
+	return writeFragments(fragmentsOf(keyFragment, h.offset), body, t.v.put)
 }
 
 // expireRetained applies a kindRetainedExpired record, whose body is the offset and topic of the
@@ -115,7 +113,7 @@ func (t *txn) writeRetained() error {
 	}
 
 	for i := range t.retained.fragmented { // the same transaction has replaced these
-		err = errors.Join(err, deleteFragments(t.writeOnly(), &t.retained.fragmented[i]))
+		err = errors.Join(err, deleteRetainedFragments(t.writeOnly(), &t.retained.fragmented[i]))
 	}
 	return errors.Join(err, it.Close())
 }
@@ -142,7 +140,7 @@ func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
 		}
 		// A repair can apply a record again, which then replaces itself.
 		if old.isStub(oldValue[recordHeader:]) && old.offset != last.offset {
-			err = errors.Join(err, deleteFragments(b, &old))
+			err = errors.Join(err, deleteRetainedFragments(b, &old))
 		}
 	}
 	if err != nil || last.value == nil {

@@ -98,7 +98,7 @@ func (t *txn) record(h *header, body []byte, pos int64) error {
 		if err != nil {
 			return fmt.Errorf("offset %d: %w", h.offset, err)
 		}
-		if err := t.change(h, &c); err != nil {
+		if err := t.change(h, body, &c); err != nil {
 			return fmt.Errorf("apply the change at offset %d: %w", h.offset, err)
 		}
 		return nil
@@ -119,8 +119,12 @@ func (t *txn) mark(h *header, pos int64) error {
 }
 
 // change applies a session or group change, including its effect on wills that have left their
-// session.
-func (t *txn) change(h *header, c *store.Change) error {
+// session. body is the encoded change.
+func (t *txn) change(h *header, body []byte, c *store.Change) error {
+	if err := t.updateDelayedFragments(h, body, c); err != nil {
+		return err
+	}
+
 	// After a Detach change, a will that is due stays in its session. A copy would be listed too.
 	dropsWill := c.Kind == store.Connect || c.Kind == store.Remove
 	switch {
