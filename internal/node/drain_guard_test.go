@@ -161,21 +161,21 @@ func TestDrainEndsAtTheLimitsOfAnotherNode(t *testing.T) {
 		p.Will.Payload = make([]byte, 16_000)
 	}
 	for settings, key := range map[string]string{
-		"maxConn=10":                   "maxConn",
-		"maxConn=10 isolateUsers=true": "maxConn",
-		"maxConnPerUser=10":            "maxConnPerUser",
-		"maxConnPerAddress=10":         "maxConnPerAddress",
-		"maxConnectRatePerUser=1":      "maxConnectRatePerUser",
-		"maxConnectRatePerAddress=1":   "maxConnectRatePerAddress",
+		"maxConn=10":                    "maxConn",
+		"maxConn=10 isolateUsers=false": "maxConn",
+		"maxConnPerUser=10":             "maxConnPerUser",
+		"maxConnPerAddress=10":          "maxConnPerAddress",
+		"maxConnectRatePerUser=1":       "maxConnectRatePerUser",
+		"maxConnectRatePerAddress=1":    "maxConnectRatePerAddress",
 
-		"memoryLimit=128MB isolateUsers=true":                         "memoryLimit",
+		"memoryLimit=128MB": "memoryLimit",
 		"mqttPort=off listener.field.port=0 listener.field.maxConn=5": "listener.field.maxConn",
 	} {
 		testutil.Simulate(t, settings, func(t *testing.T) {
-			common := []string{"passwordFile=" + writeLogins(t, "", "pump")}
+			common := []string{"passwordFile=" + writeLogins(t, "", "pump", "meter")}
 			a := startToDrain(t, 1, common...)[0]
 			if key == "memoryLimit" { // about a megabyte is free
-				used := nodetest.Config(t, "", "memoryLimit=128MB").MemoryBudget().Heap / 100 * 73
+				used := nodetest.Config(t, "", "memoryLimit=128MB").MemoryBudget().Heap / 100 * 86
 				a.cluster.memory = func(bool) int64 { return used }
 			}
 			b := a.cluster.start(0, append(append(common, "localAddress=mqtt-1"), strings.Fields(settings)...)...)

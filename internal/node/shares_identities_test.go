@@ -7,12 +7,11 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestSoleIdentityGetsWholeLimits(t *testing.T) {
-	for _, l := range append(storedLimits(), sharedLimit{"maxConn=20", grabClients(mqtt.ServerBusy), nil}) {
+	for _, l := range append(storedLimits(), sharedLimit{"maxConn=20", grabClients(), nil}) {
 		testutil.Simulate(t, l.setting, func(t *testing.T) {
 			l.expect(simulate(t, "delayedPublish=true", l.setting), "pump", "a", 20, 20)
 		})

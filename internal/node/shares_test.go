@@ -275,7 +275,7 @@ func TestMemoryShare(t *testing.T) {
 		// About a megabyte is free, and no collection ever shows the subscriptions.
 		cfg, pump := nodetest.Config(t, "", fleetSettings(t, "memoryLimit=64MB", "flushDiskType=ASYNC_FLUSH")...), asDevice("pump")
 		var percent atomic.Int64
-		percent.Store(72)
+		percent.Store(85)
 		control := node.Control{Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * percent.Load() }}
 		n := &simulated{t: t, harness: nodetest.Start(t, cfg, nodetest.Options{Control: control})}
 		filter := func(i int) string { return fmt.Sprint(i, "/", strings.Repeat("x", 60_000)) }
@@ -301,8 +301,6 @@ func TestMemoryShare(t *testing.T) {
 		c.Disconnect()
 		n.Connect("pumpa0", pump, mqtttest.Persistent)
 
-		percent.Store(85)
-		time.Sleep(time.Second)
 		n.expectHolder(health.MemoryShort, "pump")
 		n.Connect("meter", asDevice("meter")).Subscribe("fleet/meter", 1)
 	})

@@ -103,7 +103,8 @@ func TestDrainEndsAtAShare(t *testing.T) {
 	for name, program := range map[string]string{"current": "", "0.7": broker.Released(t, "dab92286")} {
 		t.Run(name, func(t *testing.T) {
 			const devices = 100
-			o := nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "isolateUsers=true", "enableMetaModule=true", "willGrace=10s")
+			o := nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "isolateUsers=true", "enableMetaModule=true", "willGrace=10s",
+				"username=app", "secretKey=secret", "allowAnonymous=true") // a share needs a second identity
 			o.NoRace, o.Exporter = true, true
 			drained, op := startWithConsole(t, "mqtt-0", o)
 			o.Program = program

@@ -19,10 +19,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
+// withShares adds a second identity to the anonymous clients, so that they get only their share.
+func withShares(settings ...string) []string {
+	return append(settings, "username=app", "secretKey=secret", "allowAnonymous=true")
+}
+
 // A home in which everything is one user fits into the smallest memoryLimit, so none of it may be
 // refused, also while retention goes through the sessions that a faulty device has left behind.
 func TestHomeFitsAsOneUser(t *testing.T) {
-	b := start(t, fmt.Sprint("memoryLimit=", smallLimit), "isolateUsers=true", "retentionBytes=48MB")
+	b := start(t, withShares(fmt.Sprint("memoryLimit=", smallLimit), "retentionBytes=48MB")...)
 	leaveSessions(t, b.TCP, 2200, 50, func(session, i int) string { return fmt.Sprintf("devices/old-%d/set/%d", session, i) })
 	dashboard := mqtttest.Connect(t, b.TCP, hello(mqtt.V311, "dashboard"))
 	for i := range 3000 {
@@ -81,7 +86,7 @@ func TestMemoryBlame(t *testing.T) {
 	for name, c := range cases {
 		for _, isolation := range []string{"isolateUsers=true", "isolateUsers=false"} {
 			t.Run(name+", "+isolation, func(t *testing.T) {
-				b := start(t, fmt.Sprint("memoryLimit=", smallLimit), isolation, "flushDiskType=ASYNC_FLUSH")
+				b := start(t, withShares(fmt.Sprint("memoryLimit=", smallLimit), isolation, "flushDiskType=ASYNC_FLUSH")...)
 				// They connect first, because with isolateUsers their user's share would stop them.
 				var hoarders []*mqtttest.Client
 				for i := range c.clients {

@@ -75,7 +75,7 @@ func (g *generator) addDrains(seed uint64) {
 		}
 	}
 
-	// No client of a script reaches this limit, even with isolateUsers.
+	// No client of a script reaches this limit, or its share of it.
 	if i := slices.IndexFunc(g.script, func(s step) bool { return s.verb() == "drain" }); i >= 0 && g.chance(40) {
 		g.script[i] = append(g.script[i], "full")
 		g.addSettings("maxConn=500")

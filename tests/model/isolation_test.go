@@ -7,11 +7,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// isolatedSessions is maxSessions with isolateUsers. The clients of a script need less than half.
+// isolatedSessions is maxSessions if the shares are audited. A script needs less than half.
 const isolatedSessions = 40
 
 func (g *generator) addIsolation() {
-	g.addSettings("isolateUsers=true", fmt.Sprint("maxSessions=", isolatedSessions))
+	g.addSettings(fmt.Sprint("maxSessions=", isolatedSessions))
 }
 
 // addMaxExpiry spares the scripts in which the oracle gives a message no single expiry: it has one
@@ -34,7 +34,7 @@ func (g *generator) addSettings(settings ...string) {
 // auditShares runs once all sessions have ended. Whatever has happened to them, nothing may still
 // count against a user, and one that takes all it can must get exactly its share.
 func (w *world) auditShares() {
-	if w.settings.text("isolateUsers") != "true" {
+	if w.settings.text("maxSessions") != fmt.Sprint(isolatedSessions) {
 		return
 	}
 	b := w.brokers[0]

@@ -353,7 +353,8 @@ func TestRetainedShareOnTwoNodes(t *testing.T) {
 	var clients [2]*mqtttest.Async
 	box := &mqtttest.Inbox{}
 	for i := range clients {
-		n := node(t, c, "enableMetaModule=true", "maxRetainedTopicNum=200", "isolateUsers=true")
+		n := node(t, c, "enableMetaModule=true", "maxRetainedTopicNum=200",
+			"username=app", "secretKey=secret", "allowAnonymous=true") // a share needs a second identity
 		clients[i] = mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("greedy-", i), box)
 	}
 	var results []<-chan mqtttest.Result
