@@ -36,6 +36,7 @@ type client struct {
 	stalled  instant // since when the client has not been reading, or never
 	muted    bool    // it reads, but withholds its acknowledgments
 	withheld []*mqtt.Ack
+	unsent   []*mqtt.Ack // what it withheld when its last connection ended
 	fuse     fuse
 
 	withheldSince instant
@@ -124,7 +125,11 @@ func (c *client) connect(s step) {
 		p.HasWill = true
 		p.Will = mqtt.Will{Topic: []byte(m.topic), Payload: m.payload(), QoS: m.qos, Retain: m.retain, Delay: wholeSeconds(m.delay)}
 	}
-	c.send(p)
+	if s.has("early") {
+		c.send(pipelined{p, c.unsent})
+	} else {
+		c.send(p)
+	}
 	c.w.await(c.name+"'s CONNECT", func() bool { return c.conn == nil || conn.connack != nil })
 	if conn.session == nil {
 		conn.opened.end(c.w.now())
@@ -134,6 +139,21 @@ func (c *client) connect(s step) {
 		}
 		c.w.sleep(pause) // keeps this CONNECT from overtaking the next one
 	}
+}
+
+// pipelined is a CONNECT that shares its write with acknowledgments.
+type pipelined struct {
+	connect *mqtt.Connect
+	acks    []*mqtt.Ack
+}
+
+// Append implements wire.Packet.
+func (p pipelined) Append(b []byte, v mqtt.Version) []byte {
+	b = p.connect.Append(b, v)
+	for _, a := range p.acks {
+		b = a.Append(b, v)
+	}
+	return b
 }
 
 // online connects if necessary, and reports whether the client is connected.
@@ -164,6 +184,7 @@ func (c *client) abandon(how ending) {
 	c.w.tracef("%s is offline", c.name)
 	c.conn.ended, c.conn.ending = span{min(c.stalled, c.w.now()), c.w.now()}, how
 	c.absences = append(c.absences, since(c.w.now()))
+	c.unsent = c.withheld
 	c.conn, c.input, c.stalled, c.muted, c.withheld = nil, nil, never, false, nil
 	c.requests = slices.DeleteFunc(c.requests, func(r *request) bool { return r.message == nil })
 }

@@ -95,12 +95,9 @@ func (d *delivery) withQoSOfOtherCopies() *delivery {
 	return &highest
 }
 
-// checkIdentifiers requires that a packet names no subscription twice. It names
-// only one, unless it is a QoS 2 message of a persistent session.
+// checkIdentifiers requires that a packet names at most one subscription.
 func (o *oracle) checkIdentifiers(d *delivery) {
-	distinct := len(slices.Compact(slices.Sorted(slices.Values(d.ids))))
-	mayMerge := d.qos == 2 && d.session.expiry > 0
-	if distinct < len(d.ids) || (distinct > 1 && !mayMerge) {
+	if len(d.ids) > 1 {
 		o.report("wrong identifiers", "%s received %v with %v", d.session.device.name, d.message, d.ids)
 	}
 }

@@ -113,10 +113,7 @@ func (o *oracle) checkDeliveries(s *session) {
 			continue
 		}
 		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
-		key := copyOf{message: d.message}
-		if s.expiry == 0 {
-			key.id = d.copyID()
-		}
+		key := copyOf{d.message, d.copyID()}
 		seen[key]++
 		if seen[key] > (1+len(replays))*(1+d.message.extraCopies()) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
 			o.report("QoS 2 delivered twice", "%s received %v again at %v", name, d.message, d.sent.to)

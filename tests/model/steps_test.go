@@ -155,6 +155,7 @@ func (w *world) dispatch(s step) {
 // perform runs a step that names a client. The client connects first if it has to.
 //
 //	connect [clean] [own] [will MESSAGE]  a takeover if the client is connected
+//	connect early                         send the withheld acknowledgments with the CONNECT
 //	disconnect, vanish                    leave with or without DISCONNECT
 //	cut [packet=N] [before]               vanish after or before the Nth packet from now
 //	stall [reading], resume               stop acknowledging, or even reading
