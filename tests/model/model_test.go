@@ -122,7 +122,7 @@ func shrinkFinding(t *testing.T, s script, f finding) (script, finding) {
 func shortScripts() (paths []string) {
 	for name := range strings.FieldsSeq(`
 		backlog-behind-qos2 bridge-retained-after-crash clock-steps commands-standalone compaction-during-burst
-		crash-after-rebuild delayed-order diagnose-clients disk-errors-end disk-quota edit-keeps-backlog
+		copies-qos2-standalone crash-after-rebuild delayed-order diagnose-clients disk-errors-end disk-quota edit-keeps-backlog
 		event-will-after-power-loss expired-and-deleted export-after-promotion full-disk-will group-member-denied
 		handler-counts-expired heir-cluster heir-standalone import-pending-retained
 		lenient-copies lenient-full-disk lost-clients-expire
