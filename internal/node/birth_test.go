@@ -210,8 +210,14 @@ func TestStatusAtRetainedLimit(t *testing.T) {
 				n.expectStatus("fleet/device", will)
 				c.PublishRetained("fleet/device", birth, 1)
 				n.expectStatus("fleet/device", birth)
-				c.PublishRetained("fleet/device", randomText(2000), 1)
-				n.expectStatus("fleet/device", birth)
+
+				// An ordinary replacement is exempt only from the share.
+				later, want := randomText(2000), birth
+				if isolates {
+					want = later
+				}
+				c.PublishRetained("fleet/device", later, 1)
+				n.expectStatus("fleet/device", want)
 			})
 		}
 	}

@@ -46,7 +46,7 @@ func TestFlappingBansOnlyItsUser(t *testing.T) {
 
 func TestFlappingBansTheIDWithoutIsolation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := simulate(t, "flappingLimit=1", "passwordFile="+writeLogins(t, "", "app", "pump"))
+		n := simulate(t, "isolateUsers=false", "flappingLimit=1", "passwordFile="+writeLogins(t, "", "app", "pump"))
 		n.visit("app", "pump", mqtt.Success)
 		n.visit("app", "pump", mqtt.Success)
 		n.visit("app", "app", mqtt.Banned)
