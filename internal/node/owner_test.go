@@ -95,3 +95,24 @@ func TestIDStaysWithAFlappingOwner(t *testing.T) {
 		n.visit("backend", "pump", mqtt.NotAuthorized)
 	})
 }
+
+// A clean session leaves nothing but its owner in the session log.
+func TestOwnLoginReplacesCleanSessionOnAnotherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startOperatedCluster(t, "passwordFile="+writeLogins(t, "", "fleet", "pump"))
+		home, other := c.nodes[0], c.nodes[1]
+		former := home.Dial(mqtt.V5)
+		former.Handshake(mqtttest.Hello("pump", loginAs("fleet")))
+		time.Sleep(time.Second)
+
+		heir := other.Dial(mqtt.V5)
+		heir.Handshake(mqtttest.Hello("pump", loginAs("pump")))
+		if d := mqtttest.Expect[mqtt.Disconnect](former); d.Code != mqtt.SessionTakenOver {
+			t.Errorf("the former user got %v", d.Code)
+		}
+		time.Sleep(time.Second)
+		heir.Ping()
+		heir.Disconnect()
+		home.visit("pump", "fleet", mqtt.NotAuthorized)
+	})
+}

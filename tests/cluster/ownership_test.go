@@ -4,12 +4,15 @@ package cluster
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
@@ -19,13 +22,18 @@ import (
 func TestLateNodeSparesNewerSessions(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	network := relay.New(t, cluster)
-	const key = "a-secret-key"
-	o := nodeOptions(cluster, broker.NoFailover(), "username=owner", "secretKey="+key, "allowAnonymous=true", "bindAddress=127.0.0.1")
+	hash, err := auth.HashPassword("secret", 1)
+	testutil.Must(t, err)
+	passwords := filepath.Join(t.TempDir(), "passwords")
+	testutil.Must(t, os.WriteFile(passwords, []byte("owner:"+hash+"\nstranger:"+hash+"\n"), 0o600))
+	o := nodeOptions(cluster, broker.NoFailover(), "passwordFile="+passwords, "allowAnonymous=true", "isolateUsers=false",
+		"bindAddress=127.0.0.1")
 	nodes := addresses(startWithRelay(t, network, o))
 	late, other := nodes[0], nodes[1]
-	asOwner := func(p *mqtt.Connect) {
-		p.HasUsername, p.Username = true, []byte("owner")
-		p.HasPassword, p.Password = true, []byte(auth.Password(key, string(p.ClientID)))
+	as := func(user string) mqtttest.Option {
+		return func(p *mqtt.Connect) {
+			p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte(user), true, []byte("secret")
+		}
 	}
 
 	// Each of these CONNECTs waits for a record, and together they cover the session log's queues.
@@ -35,16 +43,16 @@ func TestLateNodeSparesNewerSessions(t *testing.T) {
 		}
 	}
 
-	// An anonymous client has left a session, which a user may replace while it is offline.
-	mqtttest.Connect(t, other, mqtttest.Hello("late-returns", mqtttest.Persistent)).Disconnect()
+	// Without isolateUsers, another user may replace this session while it is offline.
+	mqtttest.Connect(t, other, mqtttest.Hello("late-returns", as("owner"), mqtttest.Persistent)).Disconnect()
 	catchUp()
 
 	network.Stall()
-	mqtttest.Connect(t, late, mqtttest.Hello("late-moves")).Disconnect()
-	moved := mqtttest.Connect(t, other, mqtttest.Hello("late-moves", mqtttest.Persistent))
-	returned := mqtttest.Connect(t, other, mqtttest.Hello("late-returns", mqtttest.Persistent))
+	mqtttest.Connect(t, late, mqtttest.Hello("late-moves", as("owner"))).Disconnect()
+	moved := mqtttest.Connect(t, other, mqtttest.Hello("late-moves", as("owner"), mqtttest.Persistent))
+	returned := mqtttest.Connect(t, other, mqtttest.Hello("late-returns", as("owner"), mqtttest.Persistent))
 	stranger := mqtttest.Dial(t, late, mqtt.V5)
-	stranger.MustSend(mqtttest.Hello("late-returns", asOwner, mqtttest.Persistent))
+	stranger.MustSend(mqtttest.Hello("late-returns", as("stranger"), mqtttest.Persistent))
 	network.Heal()
 
 	if ack := mqtttest.Expect[mqtt.Connack](stranger); ack.Code != mqtt.NotAuthorized {
@@ -53,7 +61,7 @@ func TestLateNodeSparesNewerSessions(t *testing.T) {
 	catchUp()
 	for id, c := range map[string]*mqtttest.Client{"late-moves": moved, "late-returns": returned} {
 		c.Ping()
-		if ack := mqtttest.Dial(t, late, mqtt.V5).Handshake(mqtttest.Hello(id, mqtttest.Persistent)); !ack.SessionPresent {
+		if ack := mqtttest.Dial(t, late, mqtt.V5).Handshake(mqtttest.Hello(id, as("owner"), mqtttest.Persistent)); !ack.SessionPresent {
 			t.Errorf("%s has lost its session", id)
 		}
 	}

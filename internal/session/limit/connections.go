@@ -210,7 +210,7 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.checkLocked(c, old.Slot.taken && Network(old.Addr) == Network(c.Addr), old.Slot.taken)
+	return g.checkLocked(c, old.Slot.taken && Network(old.Addr) == Network(c.Addr), old.Slot.taken && old.User == c.User)
 }
 
 func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Error {

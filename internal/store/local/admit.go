@@ -106,6 +106,9 @@ func (s *Store) classOfChange(c *store.Change) space.Class {
 		if c.Subscription.Kind() == store.KindEnded { // part of an UNSUBSCRIBE
 			return space.Concluding
 		}
+		if c.Subscription.Kind() == store.KindOwner { // part of a CONNECT that may empty a backlog
+			return space.Draining
+		}
 		if filter == store.P2P || s.mayExist(func() (bool, error) { return view.HasSubscription(s.view.db, c.Client, filter) }) ||
 			s.editsConsumer(c) {
 			return space.Draining

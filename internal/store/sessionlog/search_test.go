@@ -72,8 +72,9 @@ func searchBounds(t *testing.T) []searchBound {
 		{searchCost{connections: 3, delays: 1, events: 1}, "ab", "cCp"},
 		{searchCost{connections: 3, delays: 2}, "a", "cP"},
 		{searchCost{connections: 4, events: 1}, "ab", "cCpP"},
-		{searchCost{connections: 3, delays: 1}, "ah", "cCpP"},
-		{searchCost{connections: 2, delays: 1, events: 1}, "ah", "cCpP"},
+		{searchCost{connections: 3}, "ah", "cCpP"},
+		{searchCost{connections: 2, delays: 1}, "ah", "cCpP"},
+		{searchCost{connections: 2, delays: 1, events: 1}, "ah", "cP"},
 	}
 }
 

@@ -317,3 +317,32 @@ func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 		testutil.Eventually(t, "no intent is left", func() bool { return s.CountIntents("c") == 0 })
 	})
 }
+
+// An heir releases a packet ID while its former user's message may still be in flight.
+func TestQoS2ReleasedInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		arrived, release := make(chan struct{}), make(chan struct{})
+		var once sync.Once
+		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
+			once.Do(func() { close(arrived); testutil.Hold(t, release) })
+			return testkit.Reply{Append: true}
+		}
+		s := storekit.Open(t, f, rocketmq.Options{})
+		beginSession(t, s)
+		a := testkit.NewResults(t)
+		publishQoS2(s, 1, "former", a, 0)
+		<-arrived
+		if ids := s.IntentIDs("c"); len(ids) != 1 {
+			t.Errorf("the intents have the packet IDs %v", ids)
+		}
+
+		s.Change(&store.Change{Kind: store.Release, Client: "c", PacketID: 1}, nil, 0)
+		publishQoS2(s, 1, "heir", a, 1)
+		close(release)
+		a.WaitAppended(2)
+		if got := f.Brokers[0].Appended(); len(got) != 2 {
+			t.Errorf("appended %d times", len(got))
+		}
+	})
+}
