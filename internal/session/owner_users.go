@@ -83,7 +83,7 @@ func (c *Client) checkIDBeforeClaim(p *mqtt.Connect) *mqtt.Error {
 // another node must not lose its session here.
 func (c *Client) checkID(p *mqtt.Connect, stored *store.Session) (isHeir bool, fault *mqtt.Error) {
 	isHeir, fault = c.isHeirOf(stored)
-	if fault != nil || !c.m.isolatesIDs() || len(p.ClientID) == 0 { // an assigned ID is random or bound
+	if fault != nil || !c.m.isolatesIDs() || len(p.ClientID) == 0 { // such an ID is random or bound
 		return isHeir, fault
 	}
 
