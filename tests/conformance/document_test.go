@@ -238,6 +238,7 @@ stay offline:
 | In MQTT 5, an oversized PUBLISH gets 0x97, and the connection stays open. | Exceeding the Maximum Packet Size (MQTT-3.2.2-15) is a Protocol Error, which closes the connection (MQTT-4.13.1-1). | MQTT.js, Node-RED, and Paho for Python and Go would resend it endlessly. |
 | A client that exceeds the Receive Maximum is slowed down, unless it does so with unreleased QoS 2 messages. | Such a client (MQTT-3.3.4-7) gets DISCONNECT 0x93. | MQTT.js, Node-RED and MQTTnet ignore that limit. |
 | A PUBREL for an unknown packet ID gets success, unless its message was refused on that connection. | No numbered statement, but the reason code for this case is 0x92. | MQTT.js would report a delivered message as failed after a lost PUBCOMP. |
+| After a session has changed its user, a PUBLISH without DUP is new even if its packet ID was unreleased. | MQTT-4.3.3-10 of 5.0 and MQTT-4.3.3-2 of 3.1.1: it is a duplicate. | Any library that is restarted with a new login, and so reuses its packet IDs |
 
 The specifications allow [its other choices](docs/reference/libraries.md):
 
