@@ -124,6 +124,9 @@ func (b *importedBacklog) sendNext() bool {
 	defer b.out.mu.Unlock()
 	if !b.mayContinueLocked() || (!skip && !b.deliverLocked(&rec)) {
 		b.out.awaitRoomLocked()
+		if heldSize(&b.page[0]) > importedPageBytes { // no budget counts it, so it waits in the log
+			b.page, b.pageEnds = nil, b.page[0].Offset
+		}
 		return false
 	}
 	b.page = b.page[1:]

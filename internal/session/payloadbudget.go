@@ -24,6 +24,7 @@ const minBudgetedPayload = 4 << 10
 type payloadBudget struct {
 	mu      sync.Mutex // a leaf lock, taken after link.mu
 	used    int64
+	small   int64 // the part of used in payloads that fit into a page
 	held    map[store.Position]*heldPayload
 	waiting []*link // in order of arrival, except for reverse
 	needs   map[*link]int64
@@ -43,9 +44,12 @@ func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force b
 	defer b.mu.Unlock()
 	h, size := b.held[at], int64(len(payload))
 	if h == nil {
-		if !force && b.used > 0 && b.used+size > c.env.opts.Limits.CatchUpBytes {
+		// One large payload can take the whole budget, so small ones may always use a quarter.
+		limit, isSmall := c.env.opts.Limits.CatchUpBytes, size <= cursor.PageBytes
+		fits := b.used == 0 || b.used+size <= limit || (isSmall && b.small+size <= limit/4)
+		if !force && !fits {
 			b.waitLocked(c, size)
-			if size > cursor.PageBytes {
+			if !isSmall {
 				b.wantLocked(c, at)
 			}
 			return nil, false
@@ -53,7 +57,9 @@ func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force b
 		h = &heldPayload{bytes: payload}
 		b.held[at] = h
 		b.used += size
-		if size > cursor.PageBytes {
+		if isSmall {
+			b.small += size
+		} else {
 			b.wakeSharersLocked(at)
 		}
 	}
@@ -96,7 +102,11 @@ func (b *payloadBudget) release(held []store.Position) {
 		h.holders--
 		if h.holders == 0 {
 			delete(b.held, at)
-			b.used -= int64(len(h.bytes))
+			size := int64(len(h.bytes))
+			b.used -= size
+			if size <= cursor.PageBytes {
+				b.small -= size
+			}
 		}
 	}
 }

@@ -58,3 +58,13 @@ func TestWaitingClientsShareAnOversizedPayload(t *testing.T) {
 		}
 	})
 }
+
+func TestSmallPayloadPassesAnOversizedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, budgetForOneImage, func(b *broker) { b.limits.CatchUpBytes = cursor.PageBytes })
+		b.sleep("slow", "firmware", 1)
+		b.appendToLog(&store.Message{Topic: "firmware", Payload: []byte(frameOf("f")), QoS: 1})
+		b.connect(mqtt.V5, "slow", keep)
+		b.returnForImage("other").next(mqtt.PUBLISH, &mqtt.Publish{})
+	})
+}
