@@ -7,7 +7,13 @@ import (
 
 // MemoryBudget returns the shares of memoryLimit. Where a key exists for a share, its field applies
 // instead.
-func (c *Config) MemoryBudget() memory.Budget { return memory.Divide(c.Process.MemoryLimit) }
+func (c *Config) MemoryBudget() memory.Budget {
+	b := memory.Divide(c.Process.MemoryLimit)
+	if c.Store.Type != StoreRocketMQ {
+		b.Input = b.Uploads
+	}
+	return b
+}
 
 // completeMemory derives memoryLimit from the machine, and the sizes that are not set from
 // memoryLimit.

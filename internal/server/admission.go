@@ -27,6 +27,7 @@ const (
 	smallPackets // memory for incomplete packets; see packetLane
 	mediumPackets
 	largePackets
+	hugePackets
 	flushing // not a lane: the connection waits for its last output to be written
 	// not a lane: the connection has received much of a packet without a reservation
 	unreserved
@@ -62,7 +63,7 @@ func (s *Server) initLanes() {
 		l := &s.lanes[id]
 		l.id = id
 		switch id {
-		case smallPackets, mediumPackets:
+		case smallPackets, mediumPackets, hugePackets:
 			l.least, l.most = o.MaxPartial/8, o.MaxPartial/8
 		case largePackets:
 			l.least, l.most = o.MaxPartial/4, o.MaxPartial/4
@@ -211,7 +212,7 @@ func (s *Server) tickLanes(now uint32) {
 	s.lanes[requesting].tick(now, second, never)
 	s.lanes[ending].tick(now, second, never)
 	s.lendIdleMemory(now)
-	for id := smallPackets; id <= largePackets; id++ {
+	for id := smallPackets; id <= hugePackets; id++ {
 		for _, c := range s.lanes[id].tick(now, second, packetIsLate) {
 			c.rejectInput(noMemoryForPacket("hint", "raise memoryLimit; rocketmqtt status shows what is holding the memory"))
 			s.lanes[ending].add(c, 1)

@@ -27,7 +27,7 @@ func (c *conn) Congested() bool {
 	allowance := maxBurst
 	switch o := &c.s.opts; {
 	// bursts must not use the memory that the other clients need
-	case c.writeFailed.Load() || c.s.outPool.held.Load() > o.MaxQueued/4:
+	case c.writeFailed.Load() || c.s.outPool.heldByOrdinary() > o.MaxQueued/4:
 		allowance = 0
 	// A blocking write does not report a full socket, so the age of the output stands in for that.
 	case c.burst.blocked || (!c.sock.isAttached() && c.s.now()-c.outputSince.Load() > c.s.ticks(time.Second)):

@@ -10,9 +10,12 @@ import (
 // smallPacket is the size in bytes up to which a packet does not wait behind larger ones.
 const smallPacket = 64 << 10
 
-// The bounds of the size in bytes that separates medium packets from large ones. They are about a
-// quarter of the default packet limit, with the least memory and with much of it.
+// The bounds of the size in bytes that separates medium packets from large ones. They apply with
+// the least memory and with much of it.
 const minLargePacket, maxLargePacket = 256 << 10, 1 << 20
+
+// hugePacket is the size in bytes above which a packet does not delay the large ones.
+const hugePacket = 4 << 20
 
 // mayGrowInput reports whether c.in, which is full, may grow for the rest of its packet. If not,
 // the connection has to wait or has been closed.
@@ -44,7 +47,7 @@ func (s *Server) lendIdleMemory(now uint32) {
 		room -= int64(w.lacks)
 		return true
 	}
-	for id := smallPackets; id <= largePackets; id++ {
+	for id := smallPackets; id <= hugePackets; id++ {
 		s.lanes[id].admitBeyondLimit(fits)
 	}
 }
@@ -57,8 +60,10 @@ func (s *Server) packetLane(size int32) laneID {
 		return smallPackets
 	case int64(size) <= min(max(s.opts.MaxPartial/16, minLargePacket), maxLargePacket):
 		return mediumPackets
+	case size <= hugePacket:
+		return largePackets
 	}
-	return largePackets
+	return hugePackets
 }
 
 func noMemoryForPacket(fields ...any) *mqtt.Error {
@@ -107,7 +112,11 @@ func (s *Server) HasRoomFor(payload []byte, canWait bool) bool {
 	if !canWait || len(payload) <= smallPacket {
 		limit *= 3
 	}
-	hasRoom := len(payload) <= CopiedPayload || s.outPool.held.Load() <= limit || s.outPool.refersTo(payload)
+	held := s.outPool.heldByOrdinary()
+	if len(payload) > ordinaryPayload {
+		held = s.outPool.held.Load()
+	}
+	hasRoom := len(payload) <= CopiedPayload || held <= limit || s.outPool.refersTo(payload)
 	if !hasRoom && !canWait {
 		s.outputDeniedAt.Store(s.now())
 	}

@@ -105,6 +105,32 @@ func TestSmallerPacketsPassSlowUploads(t *testing.T) {
 	})
 }
 
+func TestLargePacketPassesHugeUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startSimulated(t, Options{MaxPartial: smallMachine, MaxPacket: 2 * hugePacket}, func(r *recorder) { r.maxPacket = 2 * hugePacket })
+		h.upload(hugePacket+1, 600_000).drip(1000, time.Second)
+		if !h.publish(2 * picture).hasArrived() {
+			t.Error("the packet waits")
+		}
+	})
+}
+
+// A slow subscriber of one huge message does not take the memory for the others' output.
+func TestBulkyPayloadLeavesRoomForOthers(t *testing.T) {
+	s := &Server{opts: Options{MaxQueued: ordinaryPayload / 2, HighWater: 256 << 10}}
+	queued, c := s.outPool.ref(make([]byte, 2*ordinaryPayload)), &conn{s: s}
+	if !s.HasRoomFor(make([]byte, smallPacket), false) || s.HasRoomFor(make([]byte, ordinaryPayload+1), false) {
+		t.Error("the wrong payload has room")
+	}
+	c.out.size = 2 * lowMemoryHighWater
+	if c.noteQueuedLocked(c.out.size, true); c.Full() {
+		t.Error("a short queue counts as full")
+	}
+	if s.outPool.put(queued); s.outPool.heldByOrdinary() != 0 {
+		t.Error("the payload is still counted")
+	}
+}
+
 // A packet does not wait for a slow upload in its lane if the memory has room for both.
 func TestIdleMemoryIsLent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

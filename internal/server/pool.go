@@ -12,6 +12,9 @@ const (
 	maxChunk = 256 << 10
 	classes  = 10 // number of size classes, minChunk<<i up to maxChunk
 
+	// ordinaryPayload is the size of the largest payload that counts in heldByOrdinary.
+	ordinaryPayload = 1 << 20
+
 	notPooled = -1 // class of a chunk that is larger than maxChunk
 	reference = -2 // class of a chunk that refers to memory it does not own
 )
@@ -36,6 +39,7 @@ func (c *chunk) free() []byte {
 // chunks for up to two garbage collections.
 type pool struct {
 	held    atomic.Int64 // bytes in use; a payload with many references counts once
+	bulky   atomic.Int64 // the part of held in payloads that exceed ordinaryPayload
 	classes [classes]sync.Pool
 	refs    sync.Pool // chunks for references, which have no memory of their own
 
@@ -84,6 +88,9 @@ func (p *pool) countReferences(b []byte, change int) {
 	before := p.shared[id]
 	if before == 0 || before+change == 0 {
 		p.held.Add(int64(change * len(b)))
+		if len(b) > ordinaryPayload {
+			p.bulky.Add(int64(change * len(b)))
+		}
 	}
 	if before+change == 0 {
 		delete(p.shared, id)
@@ -91,6 +98,10 @@ func (p *pool) countReferences(b []byte, change int) {
 		p.shared[id] = before + change
 	}
 }
+
+// heldByOrdinary returns the bytes in use without the largest payloads. One of those can take the
+// whole budget for minutes on a slow link, which must not cost other clients their QoS 0 messages.
+func (p *pool) heldByOrdinary() int64 { return p.held.Load() - p.bulky.Load() }
 
 // refersTo reports whether b is already counted in held.
 func (p *pool) refersTo(b []byte) bool {

@@ -168,11 +168,11 @@ func (l *listener) isCrowded(now uint32) bool {
 
 // noteWaits records how long the connections in each lane for packets have been waiting.
 func (s *Server) noteWaits(now uint32) {
-	for id := smallPackets; id <= largePackets; id++ {
+	for id := smallPackets; id <= hugePackets; id++ {
 		s.longestWait[id] = s.lanes[id].longestWait(now)
 	}
 	// Any packet could continue in the memory of those that have no reservation.
-	s.longestWait[unreserved] = slices.Max(s.longestWait[smallPackets : largePackets+1])
+	s.longestWait[unreserved] = slices.Max(s.longestWait[smallPackets : hugePackets+1])
 	if s.longestWait[unreserved] > s.stalls.longWait {
 		s.blame(now, busyBroker, nil)
 	}

@@ -99,7 +99,7 @@ func (c *conn) noteQueuedLocked(n int, publish bool) bool {
 		c.overflow += n
 		return c.overflow <= o.HardCap
 	}
-	if waits := c.out.size - c.writing; waits > lowMemoryHighWater && (waits > o.HighWater || c.s.outPool.held.Load() > o.MaxQueued) {
+	if waits := c.out.size - c.writing; waits > lowMemoryHighWater && (waits > o.HighWater || c.s.outPool.heldByOrdinary() > o.MaxQueued) {
 		c.full.Store(true)
 	}
 	return true

@@ -50,6 +50,7 @@ type Budget struct {
 	Answers int
 
 	// The embedded store.
+	Uploads     int64 // replaces Input, because packets can be much larger
 	Recent      int64 // the cache of the newest messages
 	View        int64 // Pebble's memtables and block cache
 	Survey      int64 // the readers whose pending messages one scan of the log finds
@@ -90,6 +91,8 @@ func Divide(limit int64) Budget {
 		Pending:       share(24, 4, 64), PendingChanges: share(24, 4, 64), Tails: share(32, 1, 64), Pulls: share(32, 1, 32),
 		SessionView: share(10, 3, 96), RetainedView: share(24, 3, 64), SessionWorkers: int(min(max(heap/(768<<10), 128), 1<<15)),
 	}
+	// Four slow uploads of the default size fit, unless a small heap needs the room for the rest.
+	b.Uploads = max(b.Input, min((heap-64*mib)/6/mib, 256)*mib)
 	if limit <= 1<<30 {
 		b.Unsent = limit / 2048
 	}

@@ -99,7 +99,7 @@ func TestSharesFit(t *testing.T) {
 	for limit := int64(MinLimit); limit < 1<<40; limit += limit / 8 {
 		b := Divide(limit)
 		common := 3*b.Output + b.Input + b.ReadAhead + b.HeldQoS0 + b.Events + b.TopicTree + 2*b.Index
-		if sum := common + b.Recent + b.View; sum > b.Heap/5*3 {
+		if sum := common - b.Input + b.Uploads + b.Recent + b.View; sum > b.Heap/5*3 {
 			t.Errorf("%d MiB: the embedded store takes %d of %d MiB", limit/mib, sum/mib, b.Heap/mib)
 		}
 		sum := common + b.Pending + b.PendingChanges + b.Tails + b.Pulls + b.SessionView + b.RetainedView
