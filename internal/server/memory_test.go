@@ -107,7 +107,8 @@ func TestSmallerPacketsPassSlowUploads(t *testing.T) {
 
 func TestLargePacketPassesHugeUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := startSimulated(t, Options{MaxPartial: smallMachine, MaxPacket: 2 * hugePacket}, func(r *recorder) { r.maxPacket = 2 * hugePacket })
+		const limit = 2 * hugePacket
+		h := startSimulated(t, Options{MaxPartial: smallMachine, MaxPacket: limit}, func(r *recorder) { r.maxPacket = limit })
 		h.upload(hugePacket+1, 600_000).drip(1000, time.Second)
 		if !h.publish(2 * picture).hasArrived() {
 			t.Error("the packet waits")

@@ -57,9 +57,10 @@ func expectFragments(t *testing.T, s *local.Store, n int) {
 
 func TestLargeRetainedMessages(t *testing.T) {
 	onDevice(t, 1<<30, local.Options{RetentionTime: time.Minute}, func(d *device) {
+		by := store.NewPublisher("c", "u")
 		messages := []store.Message{
 			{Topic: "a", QoS: 1, Payload: []byte("small")},
-			{Topic: "b", QoS: 2, Payload: frame(1), Forward: []byte("f"), Expires: 1 << 60, Origin: 7, Publisher: store.NewPublisher("c", "u")},
+			{Topic: "b", QoS: 2, Payload: frame(1), Forward: []byte("f"), Expires: 1 << 60, Origin: 7, Publisher: by},
 			{Topic: "c", QoS: 0, Payload: frame(2)},
 			{Topic: "d", QoS: 1, Payload: []byte("large properties"), Forward: frame(3)},
 			{Topic: "e", QoS: 1, Payload: []byte("small")},
@@ -146,7 +147,7 @@ func TestCrashAmongFragments(t *testing.T) {
 
 func TestLargeKeptMessages(t *testing.T) {
 	onDevice(t, 1<<30, local.Options{RetentionTime: time.Minute}, func(d *device) {
-		from := subscribeOffline(d.T, d.Store, "away", "t")
+		subscribeOffline(d.T, d.Store, "away", "t")
 		var want []string
 		var at []store.Position
 		for _, payload := range [][]byte{frame(1), frame(2), []byte("small"), frame(3), []byte("last")} {
@@ -158,7 +159,7 @@ func TestLargeKeptMessages(t *testing.T) {
 			d.Helper()
 			d.pass(5 * time.Minute)
 			d.crash()
-			if got := readAll(d.T, d.Store, store.Position{Offset: max(from.Offset, at[first].Offset)}, "t"); !slices.Equal(got, want[first:]) {
+			if got := readAll(d.T, d.Store, at[first], "t"); !slices.Equal(got, want[first:]) {
 				d.Errorf("read %d messages, which differ from the last %d", len(got), len(want)-first)
 			}
 			if rec, err := d.Get(at[3]); err != nil || string(rec.Payload) != want[3] {
