@@ -156,7 +156,8 @@ func reachConnectionLimit(s *site) {
 	s.relay.Block()
 	var others []*mqtttest.Async
 	connectAnother := func() bool {
-		c, err := mqtttest.OpenAsync(s.broker.TCP, fmt.Sprint("other-", len(others)), new(mqtttest.Inbox), loginAs("backend"))
+		user := fmt.Sprint("other-", len(others)%otherUsers)
+		c, err := mqtttest.OpenAsync(s.broker.TCP, fmt.Sprint("filler-", len(others)), new(mqtttest.Inbox), loginAs(user))
 		if err == nil {
 			s.t.Cleanup(c.Close)
 			others = append(others, c)

@@ -120,11 +120,17 @@ func (s *site) replaceApps() {
 	s.startApps("-new")
 }
 
+// otherUsers fill a connection limit, of which one user would only get its share.
+const otherUsers = 10
+
 // writePasswords gives the apps' user this password, under a new salt.
 func (s *site) writePasswords(password string) {
 	s.replaceFile("passwords", func(path string) {
 		runTool(s.t, "mosquitto_passwd", "-c", "-b", path, "backend", "secret")
 		runTool(s.t, "mosquitto_passwd", "-b", path, "app", password)
+		for i := range min(otherUsers, s.event.maxConn) {
+			runTool(s.t, "mosquitto_passwd", "-b", path, fmt.Sprint("other-", i), "secret")
+		}
 	})
 }
 
