@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -36,7 +35,6 @@ type authenticators struct {
 
 	keyRemoved chan struct{} // signaled when a key disappears from keySet
 
-	shares       fair.Switch   // see updateShares
 	principals   []string      // see auth.TwoPrincipals
 	usersChanged chan struct{} // signaled when a stored user changes
 }

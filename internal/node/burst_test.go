@@ -64,6 +64,22 @@ func TestOnlyUnreleasedMessagesExceedReceiveMaximum(t *testing.T) {
 	})
 }
 
+// A client that has exceeded the Receive Maximum answers many PUBRECs before it reads the reason.
+func TestSocketLingersWhileClientAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := simulate(t, "serverReceiveMaximum=2")
+		c := s.Connect("meter")
+		sendBurst(c, 3, 2)
+		for elapsed := range 70 {
+			time.Sleep(time.Second / 2)
+			_ = c.Send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: 1}) // fails once the socket is closed
+			if open := s.Node().Server().Stats().Open; (elapsed < 55 && open != 1) || (elapsed > 65 && open != 0) {
+				t.Fatalf("after %d half seconds, %d sockets are open", elapsed, open)
+			}
+		}
+	})
+}
+
 // The default lets a client send far more than the store is given at a time.
 func TestDefaultReceiveMaximum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
@@ -47,6 +48,7 @@ type Node struct {
 	status     status
 	problems   *health.Tracker
 	pressure   memory.Pressure
+	shares     fair.Switch // see updateShares
 	dataDir    dataDir
 	auth       *authenticators
 	bans       *ban.List
@@ -85,7 +87,7 @@ func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 	n := &Node{
 		cfg: cfg, log: log, control: control, problems: health.NewTracker(log), auth: newAuthenticators(), addrs: map[string]net.Addr{},
 	}
-	n.auth.host, n.pressure.Shares = control.Host, &n.auth.shares
+	n.auth.host, n.pressure.Shares = control.Host, &n.shares
 	if control.Memory != nil {
 		n.auth.limitedBy = cfg
 	}
@@ -252,7 +254,7 @@ func (n *Node) sessionOptions() session.Options {
 		OrderedGroups: c.Prefixes.OrderedGroups,
 		QueuePrefix:   c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
-		Memory: &n.pressure, HasRoomFor: n.hasRoomFor, IsolateUsers: c.Quotas.IsolateUsers, Shares: &n.auth.shares,
+		Memory: &n.pressure, HasRoomFor: n.hasRoomFor, IsolateUsers: c.Quotas.IsolateUsers, Shares: &n.shares,
 
 		ServerReference: func() string { return n.latestConfig().Shutdown.ServerReference },
 		Limits: session.Limits{
@@ -323,7 +325,7 @@ func (n *Node) serverOptions() server.Options {
 		Handler:        handler{n.sessions},
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
-		Shares:         &n.auth.shares,
+		Shares:         &n.shares,
 		ConnectTimeout: c.Connections.ConnectTimeout,
 		WebSocketPing:  config.NegativeIfNever(c.Connections.WebSocketPing),
 		ExplainWait:    func(e *mqtt.Error) *mqtt.Error { return n.sessions.ExplainWait(e) },

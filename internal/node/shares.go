@@ -25,5 +25,5 @@ func (n *Node) updateShares() {
 		all = append(all, a.Cluster().Principals()...)
 	}
 	hasSeveral := slices.ContainsFunc(all, func(name string) bool { return name != all[0] })
-	n.auth.shares.Set(n.cfg.Quotas.IsolateUsers && hasSeveral)
+	n.shares.Set(n.cfg.Quotas.IsolateUsers && hasSeveral)
 }

@@ -233,7 +233,7 @@ func localOptions(n *Node) local.Options {
 		// Three batches can be in flight, and the view copies the retained messages of one twice.
 		BatchBytes: budget.Batch / 2,
 
-		Shares:           &n.auth.shares,
+		Shares:           &n.shares,
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
 		RetainFor:        max(config.NegativeIfNever(c.Meta.RetainFor), 0),
@@ -256,7 +256,7 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o.Step = func(step string) { n.noteStep(ctx, step) }
 	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
 	if o.Retained != nil {
-		o.Retained.Shares = &n.auth.shares
+		o.Retained.Shares = &n.shares
 	}
 	return o
 }

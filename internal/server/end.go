@@ -68,6 +68,9 @@ func (c *conn) parkUntilFlushed() bool {
 // maxLinger is the maximum number of bytes that linger discards.
 const maxLinger = 4 << 20
 
+// maxLingerRounds limits how long a peer can prolong linger, as a multiple of Options.Linger.
+const maxLingerRounds = 30
+
 // linger discards input until the peer closes the connection, or the scanner does. Closing a socket
 // with unread input resets the connection, and the peer might then miss the last packets, which
 // explain why it was disconnected. When an attached socket has no input, linger returns it to its
@@ -77,6 +80,9 @@ func (c *conn) linger() {
 	for c.lastRead < maxLinger {
 		n, err := c.sock.Read(b.mem)
 		c.lastRead += n
+		if n > 0 {
+			c.prolongLinger()
+		}
 		if errors.Is(err, errWouldBlock) {
 			c.s.inPool.put(b)
 			if c.unclaim() {
@@ -89,6 +95,15 @@ func (c *conn) linger() {
 	}
 	c.s.inPool.put(b)
 	c.release()
+}
+
+// prolongLinger is called when the peer has sent more. A client that is still answering thousands
+// of earlier packets has not reached the last ones yet.
+func (c *conn) prolongLinger() {
+	now, round := c.s.now(), c.s.ticks(c.s.opts.Linger)
+	if c.connected && since(now, c.closeAt.Load())/maxLingerRounds < int32(round) && c.s.mayLinger(c) {
+		c.lingerBy.set(c, now+round)
+	}
 }
 
 // release frees the socket of a connection that has ended.

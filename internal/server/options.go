@@ -44,7 +44,7 @@ type Options struct {
 	// CloseTimeout limits the time for writing the queued output after Close [2 s].
 	CloseTimeout time.Duration
 	// Linger is how long a client has, after that output is written, to read the last packets and
-	// close its socket [1 s].
+	// close its socket [1 s]. It starts again while the client keeps sending; see prolongLinger.
 	Linger time.Duration
 	// Shares omits Linger while connections or memory are nearly used up. It may be nil.
 	Shares *fair.Switch
