@@ -97,10 +97,11 @@ func importersOf() map[string][]string {
 		"golang.org/x/sys/unix": {
 			"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/server",
 		},
-		"golang.org/x/sys/windows":       {"internal/base/errno"},
-		"golang.org/x/sync/singleflight": {"internal/store/local"},
-		"golang.org/x/sync/errgroup":     {"internal/access/users", "internal/ops/admin", "internal/ops/transfer"},
-		"golang.org/x/sync/semaphore":    {"internal/access/users", "internal/ops/admin", "internal/ops/api", "internal/ops/transfer"},
+		"golang.org/x/sys/windows":   {"internal/base/errno"},
+		"golang.org/x/sync/errgroup": {"internal/access/users", "internal/ops/admin", "internal/ops/transfer"},
+		"golang.org/x/sync/semaphore": {
+			"internal/access/users", "internal/ops/admin", "internal/ops/api", "internal/ops/transfer", "internal/store/local",
+		},
 		// huma validates requests and generates the OpenAPI document, and has no dependencies.
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
 		// gomponents renders and escapes HTML without reflection, and has no dependencies.

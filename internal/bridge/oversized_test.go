@@ -36,8 +36,8 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 					count += step.large
 					began := time.Now()
 					for s := edge.status(); s.SetAside+int(s.Dropped) != count; s = edge.status() {
-						// Each attempt ends when the remote broker closes. Only the first message needs
-						// several, and none waits for hungTimeout.
+						// Each attempt ends when the remote broker closes. Only the first message
+						// needs several, and none waits for hungTimeout.
 						if time.Since(began) > time.Duration(step.large+4)*7*time.Second {
 							t.Fatalf("%d large messages: %+v", count, s)
 						}

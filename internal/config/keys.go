@@ -122,7 +122,8 @@ func connectionKeys() []Key {
 				"0 disconnects all clients at once.", reloadable),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
 			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. "+
-				"If this is set, they are sent a DISCONNECT with 0x9C and this Server Reference, instead of only being closed.", reloadable),
+				"If this is set, they are sent a DISCONNECT with 0x9C and this Server Reference, instead of only being closed.",
+			reloadable),
 	}
 }
 

@@ -284,13 +284,13 @@ func TestRebuildBetweenTwoPages(t *testing.T) {
 		time.Sleep(5 * time.Second)
 
 		s.Acknowledge(unacknowledged)
-		s.ReceiveMessage("t/page/1", page, 1) // It was read before the rebuild.
 		if _, err := c.a.admin().Retained("t/page/#", first.Next, 1); err == nil {
 			t.Error("a page was read from an incomplete view")
 		}
 		expectSilence(t, s, time.Second)
 
 		c.SlowDownReaders(retainedLog, 0)
+		s.ReceiveMessage("t/page/1", page, 1)
 		s.ReceiveMessage("t/page/2", page, 1)
 		expectSilence(t, s, time.Second)
 	})

@@ -82,7 +82,8 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	}
 	banned := n.bans.Changed()
 	for {
-		n.updateShares() // a reload, a file, a stored user or another node may have changed the identities
+		// A reload, a file, a stored user or another node may have changed the identities.
+		n.updateShares()
 		select {
 		case <-ctx.Done():
 			select {

@@ -293,8 +293,8 @@ func TestSkipEndsMQTT3Connection(t *testing.T) {
 			s := simulate(t, "maxPacketSizeInByte=10KB", "delayedPublish=true", "maxDelayedBytes=1KB")
 			camera := s.Connect("camera", withVersion(c.version))
 			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos))
-			time.Sleep(grace - time.Second)
-			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos)) // postpones nothing
+			time.Sleep(grace - time.Second) // a second message does not postpone the end
+			expectSkipped(t, camera, c.version, camera.Message(c.topic, pings(c.size), c.qos))
 			time.Sleep(2 * time.Second)
 			if c.closes {
 				expectEnd(t, camera, c.version, 0)

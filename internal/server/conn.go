@@ -49,8 +49,6 @@ type conn struct {
 	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.
 	overLimit bool
 
-	smallRecords bool // see maxSmallWrite; constant after the TLS handshake
-
 	acceptedAt uint32 // constant
 	scheduled  wheelEntry
 
@@ -87,6 +85,7 @@ type conn struct {
 	writer       writerState
 	writable     bool // the socket has become writable since the last write began
 	wantsDrained bool // Full has returned true, so Drained must be called
+	smallRecords bool // see maxSmallWrite; constant after the TLS handshake, and read without mu
 	// No new output is accepted, and the connection ends when the queue is empty.
 	closing   bool
 	flushed   bool           // closing is set and the queue has been written

@@ -21,7 +21,8 @@ func (m *Manager) Reserve(id string) (release func()) {
 			return func() { m.forget(own) }
 		}
 	}
-	m.removeIfExpired(id, m.now(), connectLimits()) // the import would replace it without counting its backlog
+	// The import would replace an expired session without counting its backlog.
+	m.removeIfExpired(id, m.now(), connectLimits())
 	c := newPlaceholder(m, id)
 	m.mu.Lock()
 	defer m.mu.Unlock()

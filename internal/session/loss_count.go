@@ -15,8 +15,8 @@ import (
 const (
 	maxCountedMessages = 10_000
 	maxCountedBytes    = 32 << 20
-	// maxFullCounts is how many sessions one sweep can count up to those limits. More sessions share
-	// the same total, so that the sweep keeps up with a fleet that abandons large backlogs.
+	// maxFullCounts is how many sessions one sweep can count up to those limits. More sessions
+	// share the same total, so that the sweep keeps up with a fleet that abandons large backlogs.
 	maxFullCounts = 32
 
 	// maxLostTopics limits the topics of one loss that the ledger learns, because it has little
@@ -51,7 +51,7 @@ func sweepLimits(sessions int) countLimits {
 type backlogCounting struct {
 	ctx   context.Context // ends at shutdown
 	stop  context.CancelFunc
-	reads chan struct{} // limits the pages that are being read, each of which may be a large message
+	reads chan struct{} // limits concurrent reads, because each page may be a large message
 }
 
 func newBacklogCounting(reads int) (c backlogCounting) {

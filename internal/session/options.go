@@ -76,8 +76,8 @@ type Options struct {
 	// NoAuth means that no authentication is configured. An anonymous client may then replace a
 	// session that belongs to a user.
 	NoAuth bool
-	// DisconnectLag is how long this node may take to learn that a client has closed its connection.
-	// A CONNECT waits that long for the end of another user's connection with its client ID.
+	// DisconnectLag is how long this node may take to learn that a client has disconnected. A
+	// CONNECT waits that long for the end of another user's connection with its client ID.
 	DisconnectLag time.Duration
 	// NoBridges means that no bridge is configured on this node. Clients may then use IDs that
 	// begin with store.ConsumerPrefix, unless a bridge has a session with that ID.

@@ -68,7 +68,8 @@ func (m *Manager) storeUsedNames() {
 			key := store.NameKey(name)
 			m.opts.Store.Change(&store.Change{Kind: store.Connect, Client: key, Principal: name}, nil, 0)
 			if deletion != 0 {
-				m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: key, Subscription: store.HolderMark(name, deletion)}, nil, 0)
+				mark := store.HolderMark(name, deletion)
+				m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: key, Subscription: mark}, nil, 0)
 			}
 			m.opts.Store.Change(&store.Change{Kind: store.Detach, Client: key}, results, 0)
 		}

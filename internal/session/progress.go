@@ -200,7 +200,8 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 		Cursor: pr.out.cursors.Positions(pr.out.env.opts.Router.Done),
 	}
 
-	var reread map[uint32]store.Position // the first message that is read again, by inflight.Entry.Topic
+	// the first message that is read again, by inflight.Entry.Topic
+	var reread map[uint32]store.Position
 	for _, e := range pr.out.window.InOrder() {
 		first, isReread := reread[e.Topic]
 		switch {

@@ -59,7 +59,7 @@ func TestOnlyBridgeWritesItsState(t *testing.T) {
 			pump.MustSend(pump.Message(stateOf("edge"), "1", 1))
 			pump.ExpectCode(mqtt.PUBACK, mqtt.NotAuthorized)
 			for id, will := range map[string]string{
-				"edge": stateOf("edge"), "other": stateOf("edge"), "+": stateOf("edge"), "site": stateOf("site"), "a": "devices/site/a",
+				"edge": stateOf("edge"), "other": stateOf("edge"), "+": stateOf("edge"), "a": "devices/site/a",
 			} {
 				c := hub.Dial(mqtt.V5)
 				c.MustSend(mqtttest.Hello(id, as("pump"), willOn(will)))

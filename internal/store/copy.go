@@ -29,7 +29,8 @@ func (c Copy) Includes(id uint32) bool {
 func (s *Session) InflightMessages() []Inflight {
 	seen := map[Position]bool{}
 	return slices.DeleteFunc(slices.Clone(s.Inflight), func(in Inflight) bool {
-		if in.Copy == Whole || in.Retained || in.Released { // a retained message is for one subscription
+		// A retained message is for one subscription.
+		if in.Copy == Whole || in.Retained || in.Released {
 			return false
 		}
 		isFurther := seen[in.At]

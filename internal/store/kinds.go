@@ -22,7 +22,7 @@ const (
 	KindBridge              // the local end of an outgoing bridge
 	KindWebhook             // a webhook
 	KindProgram             // a subscription of the program that embeds the broker
-	KindEvent               // its will is a disconnect event that is stored in advance; also NameKey
+	KindEvent               // its will is a disconnect event stored in advance; also NameKey
 	KindDelayed             // its will is a delayed message; see Delayed.NewKey
 )
 

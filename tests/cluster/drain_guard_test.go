@@ -104,7 +104,7 @@ func TestDrainEndsAtAShare(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const devices = 100
 			o := nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "isolateUsers=true", "enableMetaModule=true", "willGrace=10s",
-				"username=app", "secretKey=secret", "allowAnonymous=true") // a share needs a second identity
+				"username=app", "secretKey=secret", "allowAnonymous=true") // a second identity
 			o.NoRace, o.Exporter = true, true
 			drained, op := startWithConsole(t, "mqtt-0", o)
 			o.Program = program

@@ -57,7 +57,8 @@ func newReader(id string, v mqtt.Version, qos byte, filter string, streams []*st
 func (r *reader) subscribe() error { return r.subscribeAs(0, r.filter) }
 
 func (r *reader) subscribeAs(id uint32, filter string) error {
-	r.current().send(&mqtt.Subscribe{PacketID: 1, SubscriptionID: id, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: r.qos}}})
+	filters := []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: r.qos}}
+	r.current().send(&mqtt.Subscribe{PacketID: 1, SubscriptionID: id, Filters: filters})
 	timeout := time.NewTimer(replyTimeout)
 	defer timeout.Stop()
 	select {

@@ -188,7 +188,8 @@ func (c *workload) subscriber(id string, v mqtt.Version, filters []filter, like 
 		if v != mqtt.V5 {
 			id = 0
 		}
-		s.ledgers[id] = newSessionLedger(matchingStreams(c.tr.streams, func(st *stream) bool { qos, _ := s.granted(st, id); return qos > 0 }))
+		isKept := func(st *stream) bool { qos, _ := s.granted(st, id); return qos > 0 }
+		s.ledgers[id] = newSessionLedger(matchingStreams(c.tr.streams, isKept))
 	}
 	c.subscribers = append(c.subscribers, &s)
 	return &s

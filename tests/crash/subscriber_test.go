@@ -16,7 +16,7 @@ type subscriber struct {
 	peer
 	filters        []filter
 	ledgers        map[uint32]ledger // by subscription identifier
-	maxDelayedAcks int               // number of acknowledgments that it may delay until the next tick
+	maxDelayedAcks int               // acknowledgments that it may delay until the next tick
 	// on average, the connection is dropped once in this many packets; 0 for never
 	dropOneIn int
 	// number of broker restarts for which it stays offline after its first few messages

@@ -20,7 +20,8 @@ func (o *oracle) checkLostBacklogs(site *site) {
 		for _, s := range where(d.sessions, func(s *session) bool { return s.expiry > 0 && s.mayExpire() <= o.end+site.lag() }) {
 			certain = append(certain, o.expiredWith(s)...)
 			for _, sub := range s.subscriptions {
-				for _, m := range where(o.messages, func(m *message) bool { return m.qos > 0 && (sub.mayGet(m) || sub.mayGetRetained(m)) }) {
+				mayWait := func(m *message) bool { return m.qos > 0 && (sub.mayGet(m) || sub.mayGetRetained(m)) }
+				for _, m := range where(o.messages, mayWait) {
 					possible += max(m.copies, 1)
 				}
 			}
@@ -29,7 +30,8 @@ func (o *oracle) checkLostBacklogs(site *site) {
 
 	counted := site.dropped[`rocketmqtt_messages_dropped_total{reason="session_expired"}`]
 	if counted < len(certain) {
-		o.report("lost backlog not counted", "%d counted, but %d expired with their sessions, such as %v", counted, len(certain), certain[0])
+		o.report("lost backlog not counted", "%d counted, but %d expired with their sessions, such as %v",
+			counted, len(certain), certain[0])
 	}
 	// A restore brings an expired session back, and a bridge adds messages that the history lacks.
 	possible *= 1 + len(site.rollbacks) + len(site.migrations)

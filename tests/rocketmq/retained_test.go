@@ -354,7 +354,7 @@ func TestRetainedShareOnTwoNodes(t *testing.T) {
 	box := &mqtttest.Inbox{}
 	for i := range clients {
 		n := node(t, c, "enableMetaModule=true", "maxRetainedTopicNum=200",
-			"username=app", "secretKey=secret", "allowAnonymous=true") // a share needs a second identity
+			"username=app", "secretKey=secret", "allowAnonymous=true") // a second identity
 		clients[i] = mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("greedy-", i), box)
 	}
 	var results []<-chan mqtttest.Result

@@ -59,8 +59,8 @@ type Deletion struct {
 	Version int64
 	// IsCurrent means that the name has not been created again since.
 	IsCurrent bool
-	// Recreated is the store time at which the name was created again, in Unix milliseconds. It is 0
-	// if that is unknown, as it is after an import, or if version 0.8 has done it.
+	// Recreated is the store time at which the name was created again, in Unix milliseconds. It is
+	// 0 if that is unknown, as it is after an import, or if version 0.8 has done it.
 	Recreated int64
 }
 

@@ -88,7 +88,8 @@ func (e *exporter) writeSession(s *store.Session) error {
 		return nil
 	case s.Principal == store.Importing:
 		return e.w.LeaveOut(aSession, s.Client, "its import has not finished")
-	case e.Users.LastDeletion(s.Principal).Disowns(s.HolderMark(), s.Created): // an import would revive it
+	case e.Users.LastDeletion(s.Principal).Disowns(s.HolderMark(), s.Created):
+		// An import would give the session to the new holder of the name.
 		return e.w.LeaveOut(aSession, s.Client, "its user was deleted, and the name has been enrolled again")
 	case s.Principal == store.AnyUser:
 		out.User, out.AnyUser = "", true

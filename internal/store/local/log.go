@@ -271,7 +271,8 @@ func (s *Store) beginRun() error {
 	}
 	s.hurry()
 	err := w.Wait()
-	if segs := s.allSegments(); segs[len(segs)-1].version < segmentVersion { // it was empty; see needsRoll
+	// An older segment is still the last one if it was empty; see needsRoll.
+	if segs := s.allSegments(); segs[len(segs)-1].version < segmentVersion {
 		s.request(requestRoll)
 	}
 	return err

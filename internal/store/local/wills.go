@@ -56,7 +56,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 		return
 	}
 	// Another retained message of the topic may have been delivered during that sync. Writing the
-	// will again keeps the log in the order of delivery. On a full disk, the first record has to do.
+	// will again keeps the log in the order of delivery. On a full disk, the first record must do.
 	if m.Retain && s.appendRetainedQoS0(&msg, space.Favored) == nil {
 		completeUnwritten(done, token, nil)
 		return

@@ -111,7 +111,7 @@ func TestQuotaForgetsUnwrittenMessages(t *testing.T) {
 		for i := range 8 {
 			testutil.Must(t, v.admit(Item{Topic: fmt.Sprint("t/", i), User: "a", Size: 1}))
 		}
-		testutil.Must(t, v.admit(Item{Topic: "t/0", User: "a", Size: 900})) // replaces one in flight
+		testutil.Must(t, v.admit(Item{Topic: "t/0", User: "a", Size: 900})) // a replacement
 		err := v.admit(Item{Topic: "t/8", User: "a", Size: 1})
 		if !errors.Is(err, fair.ErrShare) || !v.IsWindowFull("a") || v.IsWindowFull("b") {
 			t.Fatalf("got %v, and in flight: %+v", err, v.inFlight)
