@@ -33,8 +33,8 @@ type conn struct {
 	skip        *skippedPacket // the packet that the start of c.in belongs to, if it is skipped
 	step        uint64         // the loop step that the reader is executing, or 0
 	bytesIn     int64          // see countInput
-	lastRead    int            // size of the last read in bytes
 	packetSize  int            // size of the packet at the start of c.in; 0 if unknown
+	lastRead    int32          // size of the last read in bytes
 	maxPacket   int32          // 0 until connected
 	maxBuffered int32          // like maxPacket, but also limited by memory; see mayGrowInput
 	reserved    int32          // bytes of a lane that the packet at the start of c.in has reserved
@@ -48,6 +48,8 @@ type conn struct {
 	needsQuickAck bool
 	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.
 	overLimit bool
+
+	smallRecords bool // see maxSmallWrite; constant after the TLS handshake
 
 	acceptedAt uint32 // constant
 	scheduled  wheelEntry
@@ -85,7 +87,6 @@ type conn struct {
 	writer       writerState
 	writable     bool // the socket has become writable since the last write began
 	wantsDrained bool // Full has returned true, so Drained must be called
-	smallRecords bool // see maxSmallWrite; constant after the TLS handshake, and read without mu
 	// No new output is accepted, and the connection ends when the queue is empty.
 	closing   bool
 	flushed   bool           // closing is set and the queue has been written
@@ -163,7 +164,7 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		switch err := c.receive(); {
 		case err == nil:
 			c.sock.handshake.hello = nil
-			n += c.lastRead
+			n += int(c.lastRead)
 			if !c.handleInput() {
 				c.stop.Store(true)
 			}
@@ -171,7 +172,7 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 				return n, false
 			}
 			if c.step == 0 && c.lastRead >= smallRead { // a loop pauses after its turn instead
-				time.Sleep(c.s.pause(c.lastRead))
+				time.Sleep(c.s.pause(int(c.lastRead)))
 			}
 		case errors.Is(err, errWouldBlock):
 			c.prepareIdle()

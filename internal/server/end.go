@@ -79,7 +79,7 @@ func (c *conn) linger() {
 	b := c.s.inPool.get(smallRead)
 	for c.lastRead < maxLinger {
 		n, err := c.sock.Read(b.mem)
-		c.lastRead += n
+		c.lastRead += int32(n)
 		if n > 0 {
 			c.prolongLinger()
 		}

@@ -155,7 +155,7 @@ func (c *conn) receiveAhead() error {
 	n := copy(c.readSpace(), a.buf[:a.scanned])
 	a.buf, a.scanned = a.buf[n:], a.scanned-n
 	c.s.readAhead.Add(int64(-n))
-	c.lastRead = n
+	c.lastRead = int32(n)
 	c.in.w += n
 	a.changed.Broadcast()
 	return nil

@@ -81,7 +81,7 @@ func (c *conn) resizeInput(n int) {
 }
 
 func (c *conn) noteRead(n int) {
-	c.lastRead = n
+	c.lastRead = int32(n)
 	c.hot = c.hot || n == len(c.in.free())
 	c.in.w += n
 	c.countInput(n)
