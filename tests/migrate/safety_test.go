@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -236,13 +237,10 @@ func TestOwners(t *testing.T) {
 		c := resume(t, addr, id, asUser("ann", "secret"))
 		c.ExpectMessage("a", "0", 1)
 		c.Disconnect()
-		testutil.Eventually(t, "ann's connection has ended", func() bool {
-			conn, ack, err := mqtttest.Open(addr, mqtttest.Hello(id, mqtttest.Persistent, asUser("bob", "secret")))
-			if err == nil && (ack.SessionPresent || conn.Close() != nil) {
-				t.Fatalf("bob resumed the session %s of ann", id)
-			}
-			return err == nil
-		})
+		_, _, err := mqtttest.Open(addr, mqtttest.Hello(id, mqtttest.Persistent, asUser("bob", "secret")))
+		if !mqtttest.IsRefused(err, mqtt.NotAuthorized) {
+			t.Fatalf("bob got %v for the session %s of ann", err, id)
+		}
 	}
 	c := resume(t, addr, "denied", asUser("bob", "secret"))
 	c.Subscribe("b", 1)
