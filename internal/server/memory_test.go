@@ -124,10 +124,12 @@ func TestBulkyPayloadLeavesRoomForOthers(t *testing.T) {
 		t.Error("the wrong payload has room")
 	}
 	c.out.size = 2 * lowMemoryHighWater
-	if c.noteQueuedLocked(c.out.size, true); c.Full() {
+	c.noteQueuedLocked(c.out.size, true)
+	if c.Full() {
 		t.Error("a short queue counts as full")
 	}
-	if s.outPool.put(queued); s.outPool.heldByOrdinary() != 0 {
+	s.outPool.put(queued)
+	if s.outPool.heldByOrdinary() != 0 {
 		t.Error("the payload is still counted")
 	}
 }

@@ -169,7 +169,8 @@ func TestRecordedCopiesNeedPermission(t *testing.T) {
 		finish(nil)
 
 		r := newCopyReceiver()
-		if r.serve(sub, 100); len(r.got) > 0 {
+		r.serve(sub, 100)
+		if len(r.got) > 0 {
 			t.Errorf("the client got %v", r.got)
 		}
 		b.wantDropped(drop.Denied, 3)

@@ -446,7 +446,8 @@ func (cl *client) connack() *mqtt.Connack {
 	}
 
 	code, _ := cl.b.refusals.Load(cl.c.id)
-	if ack.Code, _ = code.(mqtt.ReasonCode); !isTemporary(ack.Code) {
+	ack.Code, _ = code.(mqtt.ReasonCode)
+	if !isTemporary(ack.Code) {
 		cl.t.Fatalf("the connection was closed without a CONNACK, for the cause %v", code)
 	}
 	return ack
