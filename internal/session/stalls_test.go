@@ -159,14 +159,6 @@ func (s *stalls) Change(c *store.Change, done store.Completion, token uint64) {
 	}
 }
 
-// occupyTask makes the client's task wait for the store until resume is called. The broker must
-// have a retained message.
-func (s *stalls) occupyTask(cl *client) (resume func()) {
-	resume = s.stall("FindRetained")
-	cl.subscribe("nothing/retained", 0)
-	return resume
-}
-
 // resumeFull resumes a session on a connection that is full from the start.
 func (b *broker) resumeFull(id string) *client {
 	b.t.Helper()
