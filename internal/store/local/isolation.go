@@ -55,6 +55,7 @@ type diskShares struct {
 	safe    int64 // the room that every user had then
 
 	isWanted, isRunning bool // the next census
+	isAwaited           bool // a write waits for it
 	onCensus            notifier
 }
 
@@ -170,6 +171,7 @@ func (s *Store) resolveShareLocked(c *charge, r *space.Request) error {
 		timeout = time.After(d.expires.Sub(now))
 	}
 	taken := d.onCensus.next()
+	d.isAwaited = true
 	s.requestCensusLocked()
 	s.mu.Unlock()
 	defer s.mu.Lock()
@@ -269,9 +271,16 @@ func (s *Store) startCensusIfDue() error {
 	d := &s.shares
 	s.mu.Lock()
 	isNeeded := s.opts.Shares.IsOn() || d.isWanted // a write may have waited since they were on
+	isAwaited := d.isAwaited
+	d.isAwaited = false
 	s.mu.Unlock()
 	if !isNeeded {
 		return nil
+	}
+
+	// A user at its share never gets near a quota, so nothing else would notice that it is gone.
+	if isAwaited {
+		s.ledger.ProbeQuota(true, s.stop)
 	}
 
 	capacity := s.reclaimer.capacity()
