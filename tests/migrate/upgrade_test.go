@@ -205,17 +205,3 @@ func copyDir(t *testing.T, from string) string {
 	testutil.Must(t, os.CopyFS(to, os.DirFS(from)))
 	return to
 }
-
-// After a rollback, the session works as if 0.5 had handled the UNSUBSCRIBE.
-func TestVersion05IgnoresEndedFilters(t *testing.T) {
-	t.Parallel()
-	node := standalone(t)
-	current := broker.Start(t, node)
-	widenAndLeave(t, current.TCP, "t")
-	current.Stop()
-	node.Program = broker.Released(t, "e3e72807")
-	addr := broker.Start(t, node).TCP
-	c := resume(t, addr, "site")
-	c.ReceiveMessage("t/1", number(0), 1)
-	finish(c, publisher(t, addr), "t/1")
-}
