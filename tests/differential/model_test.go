@@ -13,8 +13,11 @@ type model struct {
 	sessions [clients]session
 	sentAt   map[int]int // the step that published each message, by message number
 	messages map[int]message
-	copied   map[[2]int]bool // by client and message number; see hasOnlyCopies
+	// how many QoS 2 copies rocketmqtt has last sent; see hasOnlyCopies
+	qos2Copies map[copyKey]int
 }
+
+type copyKey struct{ client, message int }
 
 // session is the state of one client.
 type session struct {
@@ -36,7 +39,7 @@ type subscription struct {
 }
 
 func newModel(s *script) *model {
-	m := &model{sentAt: map[int]int{}, messages: map[int]message{}, copied: map[[2]int]bool{}}
+	m := &model{sentAt: map[int]int{}, messages: map[int]message{}, qos2Copies: map[copyKey]int{}}
 	for c, v := range s.clients {
 		m.sessions[c] = session{version: v, filters: map[string]subscription{}, dropped: never}
 	}

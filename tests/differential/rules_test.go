@@ -4,6 +4,7 @@ package differential
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -118,24 +119,36 @@ func mergeDuplicates(o *outcome) {
 			continue
 		}
 		o.mosquitto[c] = merged(o.mosquitto[c])
+		// Otherwise the packets must differ, so that the step waits for the rest of them.
 		if o.hasOnlyCopies(c) {
 			o.ours[c] = merged(o.ours[c])
 		}
 	}
 }
 
-// hasOnlyCopies reports whether each duplicate that a client got from rocketmqtt is explained by a
-// different subscription identifier.
+// hasOnlyCopies reports whether the duplicates that a client got from rocketmqtt have different
+// subscription identifiers, and whether the PUBRELs of a message are one for each QoS 2 copy.
 func (o *outcome) hasOnlyCopies(c int) bool {
+	copies, releases := map[copyKey]int{}, map[copyKey]int{}
 	for i, p := range o.ours[c] {
-		for _, q := range o.ours[c][:i] {
-			switch {
-			case q.kind != p.kind || q.conn != p.conn || q.number != p.number:
-			case p.kind == mqtt.PUBLISH && !slices.Equal(p.ids, q.ids):
-				o.copied[[2]int{c, p.number}] = true
-			case p.kind == mqtt.PUBLISH, p.kind == mqtt.PUBREL && !o.copied[[2]int{c, p.number}]:
-				return false
-			}
+		key := copyKey{c, p.number}
+		isSame := func(q packet) bool {
+			return q.kind == p.kind && q.conn == p.conn && q.number == p.number && slices.Equal(q.ids, p.ids)
+		}
+		switch {
+		case p.kind == mqtt.PUBREL:
+			releases[key]++
+		case p.kind == mqtt.PUBLISH && slices.ContainsFunc(o.ours[c][:i], isSame):
+			return false
+		case p.kind == mqtt.PUBLISH && p.qos == 2:
+			copies[key]++
+		}
+	}
+
+	maps.Copy(o.qos2Copies, copies)
+	for key, n := range releases {
+		if n != o.qos2Copies[key] {
+			return false
 		}
 	}
 	return true

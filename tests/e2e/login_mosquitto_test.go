@@ -268,8 +268,8 @@ func TestTokenLogin(t *testing.T) {
 	}
 }
 
-// An HTTP server authenticates clients. While it is unavailable, all clients are refused with a
-// code that tells them to retry.
+// An HTTP server authenticates clients. While it is unavailable, all clients are only
+// disconnected, so that they retry.
 func TestHTTPLogin(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var asked struct{ ClientID, Username, Password string }
@@ -291,8 +291,8 @@ func TestHTTPLogin(t *testing.T) {
 		}
 	}
 	s.Close()
-	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); ok || !strings.Contains(printed, "Server unavailable") {
-		t.Errorf("with the server down, got %v %s; want Server unavailable", ok, printed)
+	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); ok || !strings.Contains(printed, "connection was lost") {
+		t.Errorf("with the server down, got %v %s; want a closed connection", ok, printed)
 	}
 	if log := b.Log(); !strings.Contains(log, `reason="the authentication server is unavailable"`) || strings.Contains(log, "s3cret") {
 		t.Errorf("log:\n%s", log)

@@ -52,8 +52,7 @@ func TestBrokers(t *testing.T) {
 	l.awaitProgress(t, "its topics have failed over", 20)
 	// this session resumes, but its messages on the killed broker remain pending
 	mqtttest.ConnectAsync(t, nodes[0].TCP, ids[0], &offline[0], mqtttest.Persistent)
-	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &offline[1], mqtttest.Persistent); err == nil ||
-		!strings.Contains(err.Error(), "Server unavailable") {
+	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &offline[1], mqtttest.Persistent); !mqtttest.IsClosed(err) {
 		t.Errorf("resuming a session stored on the killed broker returned %v", err)
 	}
 	l.awaitProgress(t, "with one broker", 20)

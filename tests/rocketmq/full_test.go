@@ -54,9 +54,8 @@ func (s *site) checkDiskFull() {
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("refused after only %v, although queueFailover is 2s", took)
 	}
-	if _, err := mqtttest.OpenAsync(n.TCP, "full-away", &offline, mqtttest.Persistent); err == nil ||
-		!strings.Contains(err.Error(), "Server unavailable") {
-		t.Errorf("resuming a persistent session returned %v, want Server unavailable", err)
+	if _, err := mqtttest.OpenAsync(n.TCP, "full-away", &offline, mqtttest.Persistent); !mqtttest.IsClosed(err) {
+		t.Errorf("resuming a persistent session returned %v, want a closed connection", err)
 	}
 	reader := mqtttest.ConnectAsync(t, n.TCP, "full-late", &late) // a clean session needs no writes
 	testutil.Must(t, reader.Subscribe(1, "full/#"))
