@@ -239,6 +239,6 @@ func TestDrainBeside06(t *testing.T) {
 
 	device := mqtttest.Connect(t, current.TCP, mqtttest.Hello("pump-7"))
 	op.await("nodes drain mqtt-0 --keep 0", 0, "^draining")
-	mqtttest.Expect[mqtt.Disconnect](device)
+	device.ExpectClose()
 	oldOp.awaitRunning("mqtt-0")
 }

@@ -4,7 +4,6 @@ package rocketmq
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
