@@ -234,7 +234,7 @@ stay offline:
 
 | Behavior | What the specifications require | Who needs it |
 | --- | --- | --- |
-| In MQTT 3, an oversized QoS 1 or 2 message is not acknowledged, but later ones are, until the connection ends 5 s later. | MQTT-3.3.4-1, MQTT-4.3.2-2, MQTT-4.3.3-2, MQTT-4.6.0-2 and MQTT-4.6.0-3 of 3.1.1: each PUBLISH is acknowledged, in order. | libmosquitto, mosquitto's bridge, and Paho for Python and Go resend it first after each reconnect, so nothing else would pass. |
+| In MQTT 3, an oversized QoS 1 or 2 message is not acknowledged, but later ones are, until the connection ends 5 s later. | MQTT-3.3.4-1, MQTT-4.3.2-2, MQTT-4.3.3-2, MQTT-4.6.0-2 and MQTT-4.6.0-3 of 3.1.1: each PUBLISH is acknowledged, in order. | libmosquitto, mosquitto's bridge, and Paho for Python and Java resend it first after each reconnect, so nothing else would pass. |
 | In MQTT 5, an oversized PUBLISH gets 0x97, and the connection stays open. | Exceeding the Maximum Packet Size (MQTT-3.2.2-15) is a Protocol Error, which closes the connection (MQTT-4.13.1-1). | MQTT.js, Node-RED, and Paho for Python and Go would resend it endlessly. |
 | A client that exceeds the Receive Maximum is slowed down, unless it does so with unreleased QoS 2 messages. | Such a client (MQTT-3.3.4-7) gets DISCONNECT 0x93. | MQTT.js, Node-RED and MQTTnet ignore that limit. |
 | A PUBREL for an unknown packet ID gets success, unless its message was refused on that connection. | No numbered statement, but the reason code for this case is 0x92. | MQTT.js would report a delivered message as failed after a lost PUBCOMP. |

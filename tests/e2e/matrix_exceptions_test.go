@@ -56,6 +56,10 @@ func exceptions() []exception {
 			events: []string{"too-large"}, apps: []string{"mqttjs-3", "nodered-3"},
 			reason: "MQTT 3 cannot refuse the message, and the library publishes nothing else while it resends it",
 		},
+		{
+			events: []string{"too-large"}, apps: []string{"go-3"},
+			reason: "MQTT 3 cannot refuse the message, and the library pauses longer after each connection that it resends it on",
+		},
 
 		// These faults of Paho for Java occur with either broker, but not in every run.
 		{

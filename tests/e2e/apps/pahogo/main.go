@@ -12,7 +12,7 @@ import (
 )
 
 // maxLine allows for a command with a payload of several megabytes.
-const maxLine = 16 << 20
+const maxLine = 32 << 20
 
 type client interface {
 	publish(topic string, qos byte, payload string, retain bool)
