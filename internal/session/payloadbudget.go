@@ -27,9 +27,7 @@ type payloadBudget struct {
 	small   int64 // the part of used in payloads that fit into a page
 	held    map[store.Position]*heldPayload
 	waiting []*link // in order of arrival, except for reverse
-	needs   map[*link]int64
-	// wanted holds the payload that each client waits for, if that is larger than a page.
-	wanted map[*link]store.Position
+	needs   map[*link]payloadNeed
 
 	reversedAt time.Time // see reverse
 }
@@ -37,6 +35,12 @@ type payloadBudget struct {
 type heldPayload struct {
 	bytes   []byte
 	holders int
+}
+
+// payloadNeed is what a client waits for. at is set only if it waits for a particular payload.
+type payloadNeed struct {
+	size int64
+	at   store.Position
 }
 
 func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force bool) (shared []byte, ok bool) {
@@ -48,10 +52,7 @@ func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force b
 		limit, isSmall := c.env.opts.Limits.CatchUpBytes, size <= cursor.PageBytes
 		fits := b.used == 0 || b.used+size <= limit || (isSmall && b.small+size <= limit/4)
 		if !force && !fits {
-			b.waitLocked(c, size)
-			if !isSmall {
-				b.wantLocked(c, at)
-			}
+			b.waitLocked(c, payloadNeed{size, at})
 			return nil, false
 		}
 		h = &heldPayload{bytes: payload}
@@ -67,18 +68,11 @@ func (b *payloadBudget) hold(c *link, at store.Position, payload []byte, force b
 	return h.bytes, true
 }
 
-func (b *payloadBudget) wantLocked(c *link, at store.Position) {
-	if b.wanted == nil {
-		b.wanted = map[*link]store.Position{}
-	}
-	b.wanted[c] = at
-}
-
 // wakeSharersLocked schedules the clients that wait for a payload which is now held, because they
 // need no room of their own. A fleet would otherwise get a firmware image one device at a time.
 func (b *payloadBudget) wakeSharersLocked(at store.Position) {
 	b.waiting = slices.DeleteFunc(b.waiting, func(c *link) bool {
-		if wanted, found := b.wanted[c]; !found || wanted != at {
+		if need := b.needs[c]; need.size <= cursor.PageBytes || need.at != at {
 			return false
 		}
 		b.wakeLocked(c)
@@ -89,7 +83,6 @@ func (b *payloadBudget) wakeSharersLocked(at store.Position) {
 // wakeLocked schedules a client that the caller removes from b.waiting.
 func (b *payloadBudget) wakeLocked(c *link) {
 	delete(b.needs, c)
-	delete(b.wanted, c)
 	c.schedule()
 }
 
@@ -138,12 +131,12 @@ func (b *payloadBudget) reverse() {
 	}
 }
 
-func (b *payloadBudget) waitLocked(c *link, size int64) {
+func (b *payloadBudget) waitLocked(c *link, need payloadNeed) {
 	if _, waits := b.needs[c]; !waits {
 		b.waiting = append(b.waiting, c)
 		c.env.stats.BudgetWaits.Add(1)
 	}
-	b.needs[c] = size
+	b.needs[c] = need
 }
 
 // isOverdrawn reports whether payloads that were held by force have doubled the budget. If so, c
@@ -153,7 +146,9 @@ func (b *payloadBudget) isOverdrawn(c *link) bool {
 	defer b.mu.Unlock()
 	overdrawn := len(b.held) > 1 && b.used > 2*c.env.opts.Limits.CatchUpBytes
 	if overdrawn {
-		b.waitLocked(c, max(b.needs[c], cursor.PageBytes))
+		need := b.needs[c]
+		need.size = max(need.size, cursor.PageBytes)
+		b.waitLocked(c, need)
 	}
 	return overdrawn
 }
@@ -167,7 +162,7 @@ func (e *env) wakePayloadWaiters() {
 	defer b.mu.Unlock()
 	for planned := b.used; len(b.waiting) > 0; {
 		c := b.waiting[0]
-		if size := b.needs[c]; c.isLive() {
+		if size := b.needs[c].size; c.isLive() {
 			if planned > 0 && planned+size > e.opts.Limits.CatchUpBytes {
 				return
 			}

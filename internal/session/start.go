@@ -31,7 +31,7 @@ func New(opts Options) (*Manager, error) {
 	m.suspensions.wake = make(chan struct{}, 1)
 	m.eventWills = newEventWills()
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
-	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
+	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]payloadNeed{}
 	m.work = pool.New(opts.Limits.Readers)
 	m.consumers.scans = make(chan struct{}, min(max(opts.Limits.Readers/4, 1), maxScans))
 	m.counting = newBacklogCounting(cap(m.consumers.scans))
