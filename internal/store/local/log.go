@@ -151,7 +151,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
 	s.large.loading = semaphore.NewWeighted(maxLoading)
-	s.work.L, s.room.L, s.deliveries.room.L = &s.mu, &s.mu, &s.deliveries.mu
+	s.work.L, s.room.L, s.held.directDone.L, s.deliveries.room.L = &s.mu, &s.mu, &s.mu, &s.deliveries.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
 	s.recent.limit, s.recent.pressure = o.RecentBytes, o.Pressure

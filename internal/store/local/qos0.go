@@ -169,7 +169,6 @@ func (s *Store) takeHeld(b *batch) []heldMessage {
 	// A publisher can be slower than a sync. The batch waits only if it might overtake the message.
 	mayBeOvertaken := func(d directDelivery) bool { return d.offset < b.next() && s.streams.ends[d.key] > d.offset }
 	for slices.ContainsFunc(h.direct, mayBeOvertaken) {
-		h.directDone.L = &s.mu
 		h.directDone.Wait()
 	}
 
