@@ -150,8 +150,8 @@ func (c *Client) protectionOfName() (protection, error) {
 }
 
 // mayReserveName reports whether a user keeps its name as a client ID once it has connected with
-// it. Only stored users and those of a password file do. The broker cannot tell whether any other
-// user still exists, and unlike a session, a name never expires.
+// it. That applies only to stored users and password-file users. The broker cannot know whether any
+// other user still exists, and unlike a session, a name never expires.
 func (e *env) mayReserveName(name string) bool {
 	found, mayUseName := e.findUser(name)
 	return found && mayUseName && !e.isUserBanned(name)

@@ -62,7 +62,7 @@ func (q *qos2Sender) awaitsStoreLocked() bool {
 func (q *qos2Sender) isFullLocked() bool { return q.state.p != nil && q.state.p.mqtt3.isFull() }
 
 // startLocked starts a delivery to a persistent session, and schedules the task that records it.
-// ids is its packet ID, or those of its QoS 2 copies.
+// ids has its packet ID, or one packet ID for each of its QoS 2 copies.
 func (q *qos2Sender) startLocked(rec *store.Record, d *delivery, ids ...uint16) {
 	b := unrecordedQoS2{pendingDelivery: q.out.postponeLocked(rec, d, ids[0])}
 	if len(d.copies) > 0 {

@@ -16,12 +16,12 @@ import (
 // Pebble copies a value several times to write it, and loads all of it whenever a reader or a
 // compaction comes near its key. The view therefore never gets a large message as one value.
 // Its usual key holds a stub, which is the record without its properties and payload. The header of
-// a stub is unchanged, so its length and checksum are those of the whole body. That body is stored
-// in fragments, whose keys consist of a prefix for the message and a position in the body.
+// a stub is unchanged, so its length and checksum describe the whole body. That body is stored in
+// fragments, whose keys consist of a prefix for the message and a position in the body.
 //
-// The fragments of a kept message directly follow its stub, in the same table. Those of a retained
-// message have the kind keyFragment. They are written before the transaction that adds the stub,
-// and deleted by the one that removes it. See delayed.go for those of a delayed message.
+// The fragments of a kept message directly follow its stub, in the same table. A retained message's
+// fragments have the kind keyFragment. They are written before the transaction that adds the stub,
+// and deleted by the transaction that removes it. See delayed.go for delayed messages.
 //
 // Before segment version 4, every message was stored whole. Readers accept both forms.
 

@@ -65,7 +65,7 @@ func TestLargeRetainedMessages(t *testing.T) {
 			{Topic: "d", QoS: 1, Payload: []byte("large properties"), Forward: frame(3)},
 			{Topic: "e", QoS: 1, Payload: []byte("small")},
 		}
-		// Each batch replaces or deletes its own frame, or that of an earlier batch.
+		// Each batch replaces or deletes its own frame, or the frame of an earlier batch.
 		testutil.Must(d.T, errors.Join(retainFrame(d.Store, "a", 4), retainFrame(d.Store, "b", 4), retainFrame(d.Store, "gone", 4)))
 		d.BeginBatch()
 		d.Append(&store.Message{Topic: "gone", QoS: 1, Retain: true}, nil, 0)
