@@ -20,12 +20,21 @@ func (l *loader) preferVolume(image []setting, o *Options) {
 		return
 	}
 	volume := image[i]
-	if !filepath.IsAbs(chosen.text()) || (o.HasStore != nil && o.HasStore(volume.text())) {
-		l.overridden = append(l.overridden, override{l.index["dataDir"], chosen, volume})
-		volume.layer = imageLayer
-		l.settings["dataDir"] = volume
+	if filepath.IsAbs(chosen.text()) {
+		if !o.hasStore(volume.text()) {
+			return
+		}
+		if !isSamePath(chosen.text(), volume.text()) {
+			l.warn("%s is not used, because %s already holds a store; to use it, stop the broker and move the files in %[2]s to %s",
+				l.withSource("dataDir"), volume.text(), chosen.text())
+		}
 	}
+	l.overridden = append(l.overridden, override{l.index["dataDir"], chosen, volume})
+	volume.layer = imageLayer
+	l.settings["dataDir"] = volume
 }
+
+func (o *Options) hasStore(dir string) bool { return o.HasStore != nil && o.HasStore(dir) }
 
 // splitImage separates the image's variables from the others.
 func splitImage(environ []string) (image, others []string) {

@@ -28,7 +28,8 @@ func TestImageRanksBelowFiles(t *testing.T) {
 			HasStore: func(dir string) bool { return tt.hasStore && dir == "/data" },
 		})
 		got := strings.Join([]string{c.Listeners.BindAddress[0], c.Metrics.Address[0], c.Console.Address[0], c.Store.DataDir}, " ")
-		if got != tt.want || r.Warnings != nil {
+		isBypassed := tt.hasStore && tt.variable == ""
+		if got != tt.want || (r.Warnings != nil) != isBypassed {
 			t.Errorf("%+v: got %s, and %q", tt, got, r.Warnings)
 		}
 	}

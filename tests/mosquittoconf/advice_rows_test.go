@@ -165,6 +165,9 @@ func listenerAdvice() []advice {
 		fix(anonymous+"listener ${mqtt} 192.0.2.1|bind_interface ${loopback}", "the listener's address; keep only one of them",
 			" 192.0.2.1", "").
 			and(admits("mqtt", everybody...)),
+		fix(anonymous+"listener ${ws} none0|protocol websockets", "on a line of its own instead, or use an IP address",
+			" none0", "|bind_interface ${loopback}").
+			and(admits("ws", everybody...)),
 		replace(open, "enable_proxy_protocol 0", "to turn it off, remove the line", "").and(admits("mqtt", everybody...)),
 		fix("max_qos 1", "add a line such as listener 1883 localhost above it", "max_qos", anonymous+"listener ${mqtt} localhost|max_qos").
 			and(limitsQoS),
@@ -302,8 +305,8 @@ func storeAdvice() []advice {
 			conf: persistent, args: []string{"--set", "dataDir=${dir}/it's here"}, prepare: leaveDatabase,
 			says: "rocketmqtt import -c mosquitto.conf --data-dir", follow: runImport, then: hasState,
 		},
-		fix(open+"persistence_file a.db", "to keep sessions and messages, set persistence true", open,
-			open+"persistence true|").and(func(r *run) {
+		fix(open+"persistence false|persistence_file a.db", "to keep sessions and messages, remove that line",
+			"persistence false|", "").and(func(r *run) {
 			retainState(r)
 			r.stop()
 			r.start()

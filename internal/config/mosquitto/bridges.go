@@ -67,8 +67,6 @@ func (t *translator) translateBridges() {
 			t.warn(e, "only bridge_cafile and bridge_capath are trusted; to trust the system's CAs too, "+
 				"replace this line with one such as bridge_capath /etc/ssl/certs")
 		}
-		// mosquitto's default of 1,000 is left out, because it would lose messages that nobody gave
-		// up.
 		if e := t.global.get("max_queued_messages"); e.value != "" {
 			t.set(prefix+"maxQueuedMessages", fmt.Sprint(min(max(atoi(e.value), 0), 1_000_000_000)), e.from)
 		}

@@ -43,7 +43,7 @@ type directive struct {
 	// its listener or bridge. The code for its scope translates the other directives.
 	key      string
 	convert  conversion // nil keeps the value
-	fallback string     // mosquitto's default, if it differs from ours
+	fallback string     // mosquitto's default, if it differs from ours and loses no messages
 
 	// begin, if not nil, handles the line while the file is being read.
 	begin func(*translator, *position, entry)
@@ -157,7 +157,7 @@ func limitDirectives() []directive {
 		direct("message_size_limit", number, "maxPayloadSize", limit(1, maxPacket, 0), ""),
 		direct("max_inflight_messages", number, "maxInflight", limit(1, math.MaxUint16, math.MaxUint16),
 			"Also sets `maxInflightQoS2`.").withDefault("20"),
-		direct("max_queued_messages", number, "maxQueuedMessages", limit(1, 1_000_000_000, 0), "").withDefault("1000"),
+		direct("max_queued_messages", number, "maxQueuedMessages", limit(1, 1_000_000_000, 0), ""),
 		direct("max_keepalive", number, "maxKeepAlive", seconds(0), ""),
 		direct("global_max_connections", number, "maxConn", limit(1, 10_000_000, 10_000_000), "").withDefault("-1"),
 		direct("global_max_clients", number, "maxSessions", limit(1, 100_000_000, 100_000_000),

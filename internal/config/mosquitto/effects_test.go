@@ -156,7 +156,7 @@ func TestIneffectiveLines(t *testing.T) {
 
 		"per_listener_settings true|allow_anonymous false|listener 1883|password_file /p": "2 move it below",
 
-		"persistence_file a.db":                                       "1 set persistence true",
+		"persistence false|persistence_file a.db":                     "2 remove that line",
 		"log_dest stdout|log_dest none":                               "1 log_dest at m.conf:2 overrides it",
 		"log_dest stdout|log_type error|log_type none":                "1 m.conf:3 overrides it|2 m.conf:3 overrides it",
 		bridged + "notifications false|notifications_local_only true": "5 notifications false at m.conf:4",

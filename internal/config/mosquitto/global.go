@@ -46,31 +46,39 @@ func (t *translator) warnAboutLimits() {
 }
 
 // translatePersistence puts the store next to mosquitto's database. It gets a directory of its own,
-// because the location is often a directory with unrelated files, or the working directory.
+// because the location is often a directory with unrelated files, or the working directory. Unlike
+// in mosquitto, persistence is on unless a line turns it off.
 func (t *translator) translatePersistence() {
 	if location := t.flags.PersistenceLocation; location != "" {
 		t.global.add("persistence_location", entry{value: location, from: PersistenceVariable})
 	}
 
 	const defaultFile = "mosquitto.db"
-	on := t.global.get("persistence")
-	t.set("persistence", cmp.Or(on.value, "false"), cmp.Or(on.from, fromDefault))
-	location, file := t.global.get("persistence_location"), t.global.get("persistence_file")
-	database := fsutil.Abs(filepath.Join(location.value, cmp.Or(file.value, defaultFile)))
+	on, location, file := t.global.get("persistence"), t.global.get("persistence_location"), t.global.get("persistence_file")
+	database := filepath.Join(location.value, cmp.Or(file.value, defaultFile))
 	dir := filepath.Join(filepath.Dir(database), "rocketmqtt-data")
 	// several brokers may share the location
 	if name := filepath.Base(database); name != defaultFile {
 		dir += "-" + name
 	}
-	if on.isTrue() {
-		t.Database = database
+	// If no line names a place, the path stays relative, so that a container's volume can replace it.
+	if location.value != "" || filepath.Dir(database) != "." {
+		dir = fsutil.Abs(dir)
 	}
-	t.bypass(file, "nothing is stored without persistence; to keep sessions and messages, set persistence true")
-	if on.isTrue() || location.value != "" {
-		t.use(file)
-		t.DataDir = dir
-		t.set("dataDir", dir, cmp.Or(location.from, file.from, on.from))
+
+	if on.value != "" {
+		t.set("persistence", on.value, on.from)
 	}
+	if on.isTrue() { // otherwise, mosquitto has not kept the file up to date
+		t.Database = fsutil.Abs(database)
+	}
+	if on.value == "false" && location.value == "" {
+		t.bypass(file, "%s stores nothing; to keep sessions and messages, remove that line", on.mention())
+		return
+	}
+	t.use(file)
+	t.DataDir = dir
+	t.set("dataDir", dir, cmp.Or(location.from, file.from, on.from, fromDefault))
 }
 
 func (t *translator) translateLogDestinations() {

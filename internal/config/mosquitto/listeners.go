@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -185,6 +186,7 @@ func (t *translator) translateAddress(prefix string, l *block) {
 		t.bypassAll(l, []string{"bind_interface", "socket_domain"}, "the listener is a Unix socket", "remove the line")
 		return
 	}
+	t.recognizeInterface(l)
 	port, host, domain, device := l.get("port"), l.get("bind_address"), l.get("socket_domain"), l.get("bind_interface")
 	t.set(prefix+"port", port.value, port.from)
 	everywhere, known := map[string]string{"": "*", "ipv4": "0.0.0.0", "ipv6": "::"}[domain.value]
@@ -209,6 +211,23 @@ func (t *translator) translateAddress(prefix string, l *block) {
 		case domain.value == "ipv6": // the key may be redundant, which is not the fault of a line
 			t.set(prefix+"ipv6Only", "true", fromDefault)
 		}
+	}
+}
+
+// recognizeInterface turns the address of a WebSocket listener into a bind_interface line if it names
+// an interface, which is how mosquitto 2.0 reads it. In mosquitto 2.1, it can be a host name.
+func (t *translator) recognizeInterface(l *block) {
+	host := l.get("bind_address")
+	if l.get("protocol").value != "websockets" || host.value == "" || l.has("bind_interface") {
+		return
+	}
+	switch _, err := net.InterfaceByName(host.value); {
+	case err == nil:
+		delete(l.entries, "bind_address")
+		l.add("bind_interface", host)
+	case host.value != "localhost" && !strings.ContainsAny(host.value, ".:"):
+		t.warn(host, "there is no such interface now, so it is also tried as a host name; "+
+			"write bind_interface %s on a line of its own instead, or use an IP address", host.value)
 	}
 }
 

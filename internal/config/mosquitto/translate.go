@@ -1,8 +1,9 @@
 // Package mosquitto translates a mosquitto.conf into our configuration keys.
 //
 // It knows the directives of mosquitto 1.6, 2.0 and 2.1. Where the versions disagree, the meaning
-// and the defaults of 2.0 apply. Each directive has one row in directives.go, and is either
-// translated, ignored with a warning, or rejected because ignoring it would weaken security.
+// of 2.0 applies. So do its defaults, except for those that lose messages. Each directive has one
+// row in directives.go, and is either translated, ignored with a warning, or rejected because
+// ignoring it would weaken security.
 //
 // The translation has two steps. parse.go sorts the lines into blocks, as mosquitto does: the
 // global options, each listener, each bridge and each plugin. The other files turn those blocks
@@ -35,7 +36,7 @@ const PersistenceVariable = "MOSQUITTO_PERSISTENCE_LOCATION"
 // Translation is the equivalent of a mosquitto.conf.
 type Translation struct {
 	Path     string           // of the main file
-	Settings []config.Setting // each key appears once, and paths are absolute
+	Settings []config.Setting // each key appears once, and the paths that lines name are absolute
 
 	// Warnings describes the lines that have no effect, or not their full effect. Such a line is an
 	// error instead if the broker would be more open than it says.
@@ -43,8 +44,8 @@ type Translation struct {
 	// Overridden describes the lines that a later file replaces, unless they restrict access.
 	Overridden []string
 
-	// Database is the path of mosquitto's own database, which may not exist. It is empty if
-	// persistence is off.
+	// Database is the path of mosquitto's own database, which may not exist. It is empty unless
+	// the file says persistence true.
 	Database string
 	// DataDir is the setting dataDir, or empty. After an error, it follows from the valid lines.
 	DataDir string

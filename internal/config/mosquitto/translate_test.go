@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,7 +72,7 @@ func TestTranslation(t *testing.T) {
 	testutil.Must(t, err)
 	for _, c := range []struct{ lines, want, warning string }{
 		{
-			"", "L.bindAddress=localhost|L.login=anonymous|persistence=false|maxSessionExpiry=never|maxQueuedMessages=1000|" +
+			"", "L.bindAddress=localhost|L.login=anonymous|persistence=|dataDir=rocketmqtt-data|maxSessionExpiry=never|maxQueuedMessages=|" +
 				"maxPacketSizeInByte=268435455|deniedWill=drop|mqttPort=off|mqttWsPort=off|exporterPort=off|consolePort=off|runAsUser=auto",
 			"",
 		},
@@ -111,7 +112,11 @@ func TestTranslation(t *testing.T) {
 			"L.maxConn=0|maxQueuedMessages=0|maxInflight=65535|maxInflightQoS2=65535|maxPayloadSize=0|maxKeepAlive=0s|sysInterval=0s", "",
 		},
 		{"max_queued_messages 10k", "maxQueuedMessages=10", "counts as 10"},
-		{"persistence true", "persistence=true|dataDir=" + cwd + "/rocketmqtt-data", ""},
+		{"persistence true", "persistence=true|dataDir=rocketmqtt-data", ""},
+		{"persistence false", "persistence=false|dataDir=", ""},
+		{"persistence false|persistence_file b.db", "dataDir=", "persistence false at m.conf:1"},
+		{"persistence_location v", "persistence=|dataDir=" + cwd + "/v/rocketmqtt-data", ""},
+		{"persistence_file b.db", "dataDir=rocketmqtt-data-b.db", ""},
 		{"persistence true|persistence_location /v/|persistence_file b.db", "dataDir=/v/rocketmqtt-data-b.db", ""},
 		{
 			"log_dest stdout|log_dest file /l og|log_dest stdout|log_facility 5",
@@ -127,6 +132,9 @@ func TestTranslation(t *testing.T) {
 		{withTLS + "ciphers HIGH:!aNULL:@STRENGTH", "L.ciphers=HIGH:!aNULL:@STRENGTH", ""},
 		{remote + `topic a out "" ""`, "B.topics=a out 0", "counts as 0"},
 		{bridged + "restart_timeout 5 100000", "B.reconnectMax=86400s", ""},
+		{"listener 1883 none0|protocol websockets", "L.bindAddress=none0", "write bind_interface none0"},
+		{"listener 1883 localhost|protocol websockets", "L.bindAddress=localhost", ""},
+		{"listener 1883 mqtt.example.com|protocol websockets", "L.bindAddress=mqtt.example.com", ""},
 		{open + "bind_interface none0", "L.bindAddress=*%none0", "the listener waits for it"},
 		{open + "bind_interface none0|socket_domain ipv6", "L.bindAddress=::%none0", "the listener waits for it"},
 		{
@@ -149,7 +157,7 @@ func TestTranslation(t *testing.T) {
 		},
 		{"connection b|addresses a ::1:8883 # c|topic #|bridge_tls_use_os_certs true", "B.address=mqtts://a:1883,mqtts://[::1]:8883", ""},
 		{bridged + "password p|bridge_session_expiry_interval 0", "B.password=|B.sessionExpiry=1s", "remote_username is missing"},
-		{bridged, "B.maxQueuedMessages=|maxQueuedMessages=1000", ""},
+		{bridged, "B.maxQueuedMessages=|B.cleanSession=|B.localCleanSession=|B.sessionExpiry=", ""},
 		{"max_queued_messages 100|" + bridged + "local_clientid gw", "B.maxQueuedMessages=100|B.localClientId=gw", ""},
 		{"connection a/b|address h|topic #|connection a.b|address i|topic #", "bridge.a_b.address=h|bridge.a_b-2.address=i", ""},
 	} {
@@ -169,6 +177,60 @@ func TestTranslation(t *testing.T) {
 		}
 		if len(got.Warnings) != min(len(c.warning), 1) || !strings.Contains(strings.Join(got.Warnings, ""), c.warning) {
 			t.Errorf("%s: warnings %q, want %q", c.lines, got.Warnings, c.warning)
+		}
+	}
+}
+
+func TestWebSocketListenerOnInterface(t *testing.T) {
+	devices, err := net.Interfaces()
+	testutil.Must(t, err)
+	translated := func(lines string) map[string]string {
+		got, err := translateLines(lines+"|protocol websockets", Flags{})
+		testutil.Must(t, err)
+		return settingsOf(got)
+	}
+	for _, device := range devices {
+		for _, domain := range []string{"", "|socket_domain ipv4"} {
+			want := translated("listener 1883|bind_interface " + device.Name + domain)
+			for _, directive := range []string{"listener 1883 ", "bind_address "} {
+				if got := translated(directive + device.Name + domain); !maps.Equal(got, want) {
+					t.Errorf("%s%s%s: got %v, want %v", directive, device.Name, domain, got, want)
+				}
+			}
+		}
+	}
+}
+
+// mosquitto does not load a database that is left from the time when it had persistence.
+func TestDatabaseNeedsPersistenceLine(t *testing.T) {
+	for lines, want := range map[string]string{"": "", "persistence false": "", "persistence true": fsutil.Abs("/v/mosquitto.db")} {
+		if got, err := translateLines("persistence_location /v|"+lines, Flags{}); err != nil || got.Database != want {
+			t.Errorf("%q: got %q, %v", lines, got.Database, err)
+		}
+	}
+}
+
+// The file ranks above the image's volume, but no store is left behind.
+func TestChoiceOfDataDir(t *testing.T) {
+	const image, location = "ROCKETMQTT_IMAGE_DATA_DIR=/data", "persistence_location /v"
+	for _, c := range []struct{ lines, variables, store, want, warning string }{
+		{lines: location, variables: image, want: "/v/rocketmqtt-data"},
+		{lines: location, variables: image, store: "/data", want: "/data", warning: "move the files in /data to /v/rocketmqtt-data"},
+		{lines: "", variables: image, want: "/data"},
+		{lines: "persistence true", variables: image, want: "/data"},
+		{lines: "", store: "data", want: "rocketmqtt-data"},
+		{lines: "", variables: "ROCKETMQTT_PERSISTENCE=true", want: "rocketmqtt-data"},
+		{lines: "persistence true", variables: "ROCKETMQTT_PERSISTENCE=true", store: "data", want: "rocketmqtt-data"},
+	} {
+		got, err := translateLines(c.lines, Flags{})
+		testutil.Must(t, err)
+		cfg, report, err := config.Load(config.Options{
+			Base: got.Settings, Environ: strings.Fields(c.variables), HasStore: func(dir string) bool { return dir == c.store },
+		})
+		testutil.Must(t, err)
+		warnings := strings.Join(report.Warnings, "\n")
+		if !cfg.Store.Persistence || cfg.Store.DataDir != c.want || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "") {
+			t.Errorf("%+v: got %s, persistence=%t and %q", c, cfg.Store.DataDir, cfg.Store.Persistence, warnings)
 		}
 	}
 }

@@ -93,6 +93,10 @@ func addresses(ctx context.Context, host string) ([]string, error) {
 	case strings.EqualFold(host, localhost):
 		return []string{"127.0.0.1", "::1"}, nil
 	}
+	// A mosquitto.conf can name an interface in place of a host, and it may appear only after boot.
+	if addrs, err := InterfaceAddresses(allInterfaces, host); err == nil {
+		return addrs, nil
+	}
 	addrs, err := net.DefaultResolver.LookupHost(ctx, host) // An IP address resolves to itself.
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", host, err)

@@ -112,4 +112,12 @@ func TestInterface(t *testing.T) {
 	if i < 0 || slices.Contains(a.addrs[i+1:], a.addrs[i]) || slices.Contains(a.addrs, "[::1]:1") {
 		t.Errorf("opened %q", a.addrs)
 	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // Canceling avoids a real DNS query.
+	a = fakeOpener{}
+	err = NewPort([]string{loopback.Name}, "1", a.open, slog.New(slog.DiscardHandler)).Open(ctx)
+	if err != nil || !slices.Contains(a.addrs, "127.0.0.1:1") {
+		t.Errorf("with the name alone: opened %q, %v", a.addrs, err)
+	}
 }
