@@ -108,11 +108,12 @@ func TestAdviceImportsDatabaseInDataDir(t *testing.T) {
 	db, err := os.ReadFile("../../internal/ops/transfer/mosquittodb/testdata/2.0.11.db")
 	testutil.Must(t, err)
 	m.follow("mkdir 'my fleet'")
-	m.write(m.home+"/my fleet/mosquitto.db", string(db))
 	m.write(m.conf+"/service.conf", noPorts+"dataDir="+m.home+"/my fleet\n")
 	flags := " --conf " + m.conf
+	m.startOnce(flags)
+	m.write(m.home+"/my fleet/mosquitto.db", string(db))
 
-	command := advised(t, m.expect("check"+flags, exitOK), `is not loaded automatically.*run (.*) with the broker's other flags`)
+	command := advised(t, m.expect("check"+flags, exitOK), `only into a new standalone store.*run (.*) with the broker's other flags`)
 	count := advised(t, m.follow(command+flags), `([1-9]\d*) retained`)
 	testutil.Must(t, os.Rename(m.home+"/my fleet/mosquitto.db", m.state))
 	log, stop := m.serve(m.home, flags)

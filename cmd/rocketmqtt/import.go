@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
@@ -83,8 +84,12 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.SectionReader, _ *transfer.Report, err error) {
 	if db := file; mosquittodb.Matches(startOf(db)) {
 		file, err = c.spool(func(w io.Writer) error {
-			o := mosquittodb.Options{Saved: saved, Incomplete: c.Incomplete}
-			o.Bridges, o.LocalIDs = c.bridges()
+			var o mosquittodb.Options
+			// An invalid configuration is reported later, when the import needs it.
+			if cfg, _, err := c.load(); err == nil {
+				o = node.ConversionOptions(cfg)
+			}
+			o.Saved, o.Incomplete = saved, c.Incomplete
 			return mosquittodb.Convert(w, db, o)
 		})
 	}
@@ -100,21 +105,6 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 	}
 	report, err := transfer.Verify(rewound(file))
 	return file, report, err
-}
-
-// bridges returns the values of mosquittodb.Options.Bridges and LocalIDs. An invalid configuration
-// is reported later, when the import needs it.
-func (c *importCommand) bridges() (remoteIDs, localIDs map[string]string) {
-	remoteIDs, localIDs = map[string]string{}, map[string]string{}
-	if cfg, _, err := c.load(); err == nil {
-		for name, b := range cfg.Bridges {
-			remoteIDs[name] = b.ClientID
-			if b.LocalClientID != "" {
-				localIDs[b.LocalClientID] = name
-			}
-		}
-	}
-	return remoteIDs, localIDs
 }
 
 // importExport imports an export into the running node or, if there is none, into its store.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
 )
@@ -82,33 +81,6 @@ func findMosquittoConf(conf string) (string, error) {
 		return "", fmt.Errorf("--conf %s: name the directory that contains this file, %s", conf, filepath.Dir(conf))
 	}
 	return conf, nil
-}
-
-// suggestImport warns if the broker is about to start empty although mosquitto has left a database.
-func (l *loaded) suggestImport() {
-	t := l.translation
-	if _, err := os.Stat(t.Database); err != nil {
-		return
-	}
-	// a missing directory is empty too
-	if entries, _ := os.ReadDir(l.cfg.Store.DataDir); len(entries) == 0 {
-		l.report.Warnings = append(l.report.Warnings,
-			t.Database+" holds mosquitto's sessions and retained messages; to keep them, run "+l.importCommand())
-	}
-}
-
-// importCommand returns the command that imports mosquitto's database into this broker's store.
-func (l *loaded) importCommand() string {
-	t, store := l.translation, l.cfg.Store
-	command := "rocketmqtt import -c " + termtext.ShellWord(t.Path)
-	if !slices.ContainsFunc(t.Settings, func(s config.Setting) bool { return s.Key == "dataDir" && s.Value == store.DataDir }) {
-		command += " --data-dir " + termtext.ShellWord(store.DataDir)
-	}
-	command += " " + termtext.ShellWord(t.Database)
-	if store.Type == config.StoreRocketMQ { // the keys are not shown, because some are secret
-		command += " with the broker's --set flags and environment"
-	}
-	return command
 }
 
 // writeTranslation prints a translated mosquitto.conf as a valid conf file. Everything else that

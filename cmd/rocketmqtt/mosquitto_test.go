@@ -34,7 +34,6 @@ func TestCheckMosquittoConf(t *testing.T) {
 	dir, saved, printed := t.TempDir(), filepath.Join(t.TempDir(), "conf"), t.TempDir()
 	conf := writeMosquittoConf(t, dir, "listener 1884", "allow_anonymous true", "autosave_interval 5", "persistence true",
 		"persistence_location "+dir)
-	testutil.Must(t, os.WriteFile(filepath.Join(dir, "mosquitto.db"), nil, 0o600))
 	check := func(code int, want string, args ...string) string {
 		t.Helper()
 		var out bytes.Buffer
@@ -44,7 +43,7 @@ func TestCheckMosquittoConf(t *testing.T) {
 		return out.String()
 	}
 	text := check(exitOK, "mosquitto.conf:3: autosave_interval: ignored", "check", "-c", conf)
-	check(exitOK, "rocketmqtt import -c", "check", "--conf", dir, "--save", saved)
+	check(exitOK, "", "check", "--conf", dir, "--save", saved)
 	check(exitFailed, "already exists", "check", "--conf", conf, "--save", saved)
 	if out := check(exitOK, "listener.1884.port", "check", "-c", saved); strings.Contains(out, "belongs in") {
 		t.Errorf("a key is in the wrong file:\n%s", out)

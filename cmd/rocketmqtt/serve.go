@@ -98,7 +98,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 			})
 			service.Ready()
 		},
-		Watchdog: service.PingWatchdog, WatchdogInterval: service.WatchdogTimeout / 2,
+		Watchdog: service.PingWatchdog, WatchdogInterval: service.WatchdogTimeout / 2, Busy: service.ExtendStartup,
 	})
 	if err != nil {
 		err = s.adviseOnDataDir(err, cfg)

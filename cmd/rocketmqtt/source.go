@@ -61,9 +61,6 @@ func (s *source) loadWith(flags brokerFlags) (loaded, error) {
 	if errors.Is(err, fs.ErrPermission) && s.service != nil && !s.service.isReadable() {
 		return l, fmt.Errorf("%s; run this command with sudo", s.service.describePrivacy())
 	}
-	if err == nil && l.translation != nil {
-		l.suggestImport()
-	}
 	if s.Conf == "" {
 		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
 	}
@@ -93,7 +90,7 @@ func (s *source) collect(flags brokerFlags) (l loaded, err error) {
 		})
 		l.report.Warnings = l.translation.Warnings
 		t := l.translation
-		o.Base, o.Warnings, o.Overridden = t.Settings, t.Warnings, t.Overridden
+		o.Base, o.Warnings, o.Overridden, o.Predecessor = t.Settings, t.Warnings, t.Overridden, t.Predecessor()
 	case len(flags.Port) > 1:
 		return l, errors.New("-p may be repeated only with a mosquitto.conf; see docs/guides/listeners.md for more ports")
 	default:

@@ -239,6 +239,8 @@ type Store struct {
 
 	Persistence    bool // if false, the embedded store is in memory and DataDir is unused
 	MaxMemoryBytes int64
+
+	Predecessor *Predecessor // nil unless the configuration is a mosquitto.conf
 }
 
 // RocketMQ configures the store when Store.Type is StoreRocketMQ.

@@ -51,7 +51,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
 		"HTTP.Dial": "node.Host", "HTTP.MaxCached": "memoryLimit",
 		"Auth.Functions.Authenticate": "Options.Functions", "Auth.Functions.Authorize": "Options.Functions",
-		"Auth.Functions.Validate": "Options.Functions",
+		"Auth.Functions.Validate": "Options.Functions", "Store.Predecessor": "Options.Predecessor",
 
 		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
 		"TLS.SkipClientCert": "listener.NAME.caForChainOnly", "Connections.MaxPacketIsDirective": "Options.Base",

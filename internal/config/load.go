@@ -35,6 +35,8 @@ type Options struct {
 	Warnings []string
 	// Overridden comes first in Report.Overridden.
 	Overridden []string
+	// Predecessor becomes Store.Predecessor.
+	Predecessor *Predecessor
 
 	// Validate checks the things that can only be checked by loading them, such as certificates and
 	// password files. It is called once every key has a valid value, even if the keys contradict
@@ -124,7 +126,7 @@ func newLoader(o Options) *loader {
 	return &loader{
 		keys:     Keys(),
 		host:     o.host(),
-		config:   &Config{Auth: Auth{Functions: o.Functions}},
+		config:   &Config{Auth: Auth{Functions: o.Functions}, Store: Store{Predecessor: o.Predecessor}},
 		report:   &Report{Warnings: slices.Clone(o.Warnings), Overridden: slices.Clone(o.Overridden)},
 		settings: map[string]setting{},
 		reasons:  map[string]string{},

@@ -57,6 +57,8 @@ func BackUpStopped(w io.Writer, cfg *config.Config) error {
 		refusal = errNoPersistence
 	case was == config.StoreRocketMQ || cfg.Store.Type == config.StoreRocketMQ:
 		refusal = admin.ErrBackupOnRocketMQ
+	case isProvisional(dir):
+		return checkNotProvisional(dir)
 	default:
 		return backup.WriteStopped(w, dir, version.String(), StoppedLists()...)
 	}

@@ -12,7 +12,9 @@ func (n *Node) finishImport(ctx context.Context) {
 	if err := n.markBridges(ctx); err != nil {
 		n.log.Warn("failed to notify the bridges of an import", "err", err)
 	}
-	n.consumers.ReviewRemoved(ctx)
+	if n.consumers != nil { // otherwise the import is part of startup
+		n.consumers.ReviewRemoved(ctx)
+	}
 }
 
 func (n *Node) markBridges(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
@@ -57,7 +58,9 @@ func openDataDir(c *config.Config, log *slog.Logger) (d dataDir, err error) {
 		}
 	}
 	if c.Store.Type == config.StoreEmbedded {
-		logNewStore(dir, log)
+		if !exists(findDatabase(c)) {
+			logNewStore(dir, log)
+		}
 		transfer.ForgetExport(filepath.Join(dir, importsDir))
 		return d, nil
 	}
@@ -136,9 +139,14 @@ func (v *validator) checkUnusedData() {
 		return
 	}
 	dir := fsutil.Abs(v.cfg.Store.DataDir)
-	if db := filepath.Join(dir, "mosquitto.db"); exists(db) {
-		v.warn("dataDir", "%s is not loaded automatically: to bring in its sessions and messages, run rocketmqtt import %s --data-dir %s "+
-			"with the broker's other flags, and then move the file away", db, termtext.ShellWord(db), termtext.ShellWord(dir))
+	if db := findLaterSave(v.cfg); db != "" {
+		v.warn("dataDir", "%s has changed since the store imported it: %s", db, health.MosquittoDatabaseChanged.Hint)
+	}
+	db := findDatabase(v.cfg)
+	cameLate := filepath.Dir(db) == dir && !awaitsImport(dir) && !exists(filepath.Join(dir, importedMark))
+	if exists(db) && (v.cfg.Store.Type == config.StoreRocketMQ || cameLate) {
+		v.warn("dataDir", "%s is loaded only into a new standalone store: to bring in its sessions and messages, run rocketmqtt import %s "+
+			"--data-dir %s with the broker's other flags, and then move the file away", db, termtext.ShellWord(db), termtext.ShellWord(dir))
 	}
 
 	journals := filepath.Join(dir, importsDir)

@@ -30,6 +30,9 @@ func (n *Node) configurationProblems() (all []health.Problem) {
 			all = append(all, health.TokenKeysUnavailable.New("failed to fetch jwtKeysUrl").WithCause(err.Error()))
 		}
 	}
+	if n.embedded != nil && n.cfg.Store.Persistence && findLaterSave(n.cfg) != "" {
+		all = append(all, health.MosquittoDatabaseChanged.New("mosquitto's database has changed since the store imported it"))
+	}
 	if last := n.control.ReloadError; last != nil {
 		if err := last.Load(); err != nil && *err != nil {
 			p := health.ConfigurationNotReloaded.New("the configuration is invalid, so the previous one is still in effect")

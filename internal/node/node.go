@@ -50,6 +50,7 @@ type Node struct {
 	pressure   memory.Pressure
 	shares     fair.Switch // see updateShares
 	dataDir    dataDir
+	database   string // the mosquitto.db that a provisional store has to import, or ""
 	auth       *authenticators
 	bans       *ban.List
 	users      *users.List
@@ -197,6 +198,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	n.serving.Store(n.server)
 	if err := n.listen(ctx); err != nil {
+		return err
+	}
+	if err := n.finishSwap(ctx, n.importAtStartup); err != nil {
 		return err
 	}
 	n.startBridges(ctx)

@@ -29,6 +29,8 @@ type Control struct {
 	// the longest interval between calls.
 	Watchdog         func()
 	WatchdogInterval time.Duration
+	// Busy is called every few seconds while startup imports mosquitto's database.
+	Busy func()
 
 	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
 	RebuildView bool

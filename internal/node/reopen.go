@@ -40,6 +40,9 @@ func isDiskError(err error) bool {
 // outlives reports whether the process keeps running after the node has ended with err. A directory
 // that is read-only or forbidden from the start is more likely a mistake in the configuration.
 func (n *Node) outlives(err error) bool {
+	if exists(n.database) { // an unfinished import gives its disk space back instead
+		return false
+	}
 	return n.control.AwaitDisk && n.cfg.Store.Type == config.StoreEmbedded && n.cfg.Store.Persistence && isDiskError(err) &&
 		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || errno.IsNoSpace(err) || errno.IsIOFailure(err))
 }

@@ -23,7 +23,10 @@ const finalWait = time.Second
 // If RocketMQ is unavailable, connections block on it during the first steps. Closing the store
 // releases them before the deadline. This loses nothing, because the writes that they were waiting
 // for were never acknowledged, and the other nodes detect on their own that this node is gone.
-func (n *Node) Stop() error { return errors.Join(n.stopServing(), n.closePorts()) }
+func (n *Node) Stop() error {
+	defer n.abandonSwap()
+	return errors.Join(n.stopServing(), n.closePorts())
+}
 
 // stopServing runs all steps of Stop but the last.
 func (n *Node) stopServing() error {

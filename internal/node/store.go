@@ -86,6 +86,9 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 		return err
 	}
 	if n.client == nil {
+		if err := n.beginSwap(ctx); err != nil {
+			return err
+		}
 		o := localOptions(n)
 		o.Repair, o.Interrupted = n.repairMode(), ctx.Err
 		o.Step = func(step string) { n.noteStep(ctx, step) }

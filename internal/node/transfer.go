@@ -87,15 +87,19 @@ func (n *Node) loadPermissions() session.Options {
 // CheckExportable returns an error if cfg refers to an embedded store that does not exist. Opening
 // it would create an empty one, and the export would be empty too.
 func CheckExportable(cfg *config.Config) error {
-	if cfg.Store.Type != config.StoreEmbedded || hasEmbeddedStore(cfg.Store.DataDir) {
+	if cfg.Store.Type != config.StoreEmbedded {
 		return nil
+	}
+	if hasEmbeddedStore(cfg.Store.DataDir) {
+		return checkNotProvisional(cfg.Store.DataDir)
 	}
 	return fmt.Errorf("no broker is running with this configuration, and %s holds no store that can be read\n"+
 		"run this command as the broker's user, with the same --conf and --data-dir", cfg.Store.DataDir)
 }
 
 // WithTransfer opens the store of a node that is not running, and calls f. It serves no clients,
-// publishes no wills and expires no sessions.
+// publishes no wills and expires no sessions. A new store then imports mosquitto's database, as it
+// would at startup. That adds nothing if f has imported the same file.
 func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f func(*transfer.Transfer) error) (err error) {
 	if !cfg.Store.Persistence {
 		return errors.New("no broker is running with this configuration, and without persistence a stopped broker has no data")
@@ -121,5 +125,9 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 	if err != nil {
 		return err
 	}
-	return f(n.newTransfer(groups))
+	t := n.newTransfer(groups)
+	if err := f(t); err != nil {
+		return err
+	}
+	return n.finishSwap(ctx, func(ctx context.Context) error { return n.importDatabase(ctx, t, nil) })
 }

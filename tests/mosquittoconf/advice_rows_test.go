@@ -287,24 +287,7 @@ func bridgeAdvice() []advice {
 }
 
 func storeAdvice() []advice {
-	const persistent = open + "persistence true|persistence_location ${dir}"
-	leaveDatabase := func(r *run) {
-		mosquitto, err := broker.FindMosquitto()
-		testutil.Must(r.t, err)
-		ours := r.command
-		r.command = []string{mosquitto, "-c", "mosquitto.conf"}
-		r.start()
-		retainState(r)
-		r.stop()
-		r.command = ours
-	}
-	runImport := func(r *run, output string) { r.shell(r.find(`to keep them, run (.*)`, output)) }
 	return []advice{
-		{conf: persistent, prepare: leaveDatabase, says: "to keep them, run rocketmqtt import -c", follow: runImport, then: hasState},
-		{
-			conf: persistent, args: []string{"--set", "dataDir=${dir}/it's here"}, prepare: leaveDatabase,
-			says: "rocketmqtt import -c mosquitto.conf --data-dir", follow: runImport, then: hasState,
-		},
 		fix(open+"persistence false|persistence_file a.db", "to keep sessions and messages, remove that line",
 			"persistence false|", "").and(func(r *run) {
 			retainState(r)

@@ -207,6 +207,11 @@ var (
 
 		PrivateCause: true,
 	})
+	MosquittoDatabaseChanged = Configuration.declare(Kind{
+		Name: "MosquittoDatabaseChanged",
+		Hint: "stop mosquitto; to continue with its sessions and messages, stop this broker, move dataDir away and start again; " +
+			"to keep this broker's, move the file away, after rocketmqtt import has added the sessions and topics that are missing",
+	})
 	SettingsDiffer = Configuration.declare(Kind{
 		Name: "SettingsDiffer",
 		Hint: "give the nodes the same value or ACL rules, and reload or restart the ones that you change; see docs/rocketmq/nodes.md",

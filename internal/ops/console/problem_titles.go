@@ -44,6 +44,7 @@ var problemTitles = map[string]string{
 
 	health.FileNotReloaded.Name:          "A changed file is not in effect",
 	health.ConfigurationNotReloaded.Name: "The changed configuration is not in effect",
+	health.MosquittoDatabaseChanged.Name: "mosquitto has run since its data was imported",
 	health.RestartRequired.Name:          "Changed settings need a restart",
 	health.SettingsDiffer.Name:           "The nodes have different settings",
 	health.TokenKeysUnavailable.Name:     "The keys for tokens cannot be fetched",

@@ -40,6 +40,11 @@ func (s *Service) Ready() {
 	s.notifySystemd("READY=1")
 }
 
+// ExtendStartup keeps systemd from killing the service after TimeoutStartSec, for the next minute.
+func (s *Service) ExtendStartup() {
+	s.notifySystemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", time.Minute.Microseconds()))
+}
+
 // Reloading reports that the configuration is being reloaded, and must be followed by Ready. It
 // does nothing during startup.
 func (s *Service) Reloading() {

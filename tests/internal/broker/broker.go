@@ -94,6 +94,7 @@ type Broker struct {
 	t       testing.TB
 	opts    Options
 	logPath string
+	swapped bool // see Swap
 	run     atomic.Pointer[run]
 }
 
@@ -168,6 +169,14 @@ func (b *Broker) Start() {
 	b.t.Helper()
 	b.Launch()
 	b.AwaitReady()
+}
+
+// Swap starts rocketmqtt in place of a mosquitto that has stopped, with nothing but its
+// mosquitto.conf.
+func (b *Broker) Swap() {
+	b.t.Helper()
+	b.opts.Kind, b.swapped = Rocketmqtt, true
+	b.Start()
 }
 
 // Launch is like Start, but does not wait until the broker is ready.

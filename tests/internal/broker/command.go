@@ -83,6 +83,9 @@ func (b *Broker) command(subcommand ...string) (*exec.Cmd, error) {
 	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}
+	if b.swapped {
+		args = slices.Concat(subcommand, []string{"-c", filepath.Join(b.opts.Dir, "mosquitto.conf")})
+	}
 	if n := b.opts.MaxOpenFiles; n > 0 {
 		args = append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n), bin}, args...)
 		bin = "/bin/sh"

@@ -23,11 +23,16 @@ type Options struct {
 	Saved time.Time
 	// Incomplete converts a file in spite of ErrIncomplete.
 	Incomplete bool
+	// Doubt, if not nil, is called with the error that Incomplete overrides.
+	Doubt func(error)
 	// Bridges maps the names of the configured outgoing bridges to their remote client IDs. The
 	// queue of each of mosquitto's bridges goes to the bridge with the same name or ID.
 	Bridges map[string]string
 	// LocalIDs maps each local_clientid to the name of its bridge.
 	LocalIDs map[string]string
+	// RemoteIDs, if not nil, is filled with the client IDs that mosquitto has derived from its host
+	// name, by the name of the bridge.
+	RemoteIDs map[string]string
 }
 
 type converter struct {
@@ -40,11 +45,13 @@ type converter struct {
 // writes nothing.
 func Convert(w io.Writer, file *io.SectionReader, o Options) error {
 	db, err := scan(file)
-	if err == nil && !o.Incomplete {
-		err = db.checkComplete()
-	}
 	if err != nil {
 		return err
+	}
+	if err := db.checkComplete(); err != nil && !o.Incomplete {
+		return err
+	} else if err != nil && o.Doubt != nil {
+		o.Doubt(err)
 	}
 	header := exportfile.Header{ID: hex.EncodeToString(db.sum), Source: fmt.Sprintf("mosquitto.db, version %d", db.version)}
 	header.Stopped = !db.autosave
@@ -111,6 +118,9 @@ func (c *converter) writeSessions() error {
 	for _, cl := range c.clients {
 		switch bridge := c.bridgeOf(cl.id); {
 		case bridge != "":
+			if id, ok := strings.CutPrefix(cl.id, bridgePrefix); ok && c.RemoteIDs != nil && strings.HasSuffix(id, "."+bridge) {
+				c.RemoteIDs[bridge] = id
+			}
 			cl.clientChunk = clientChunk{id: store.ConsumerPrefix + bridge, user: store.ConsumerPrincipal, expiry: exportfile.NeverExpires}
 		case cl.id == "" || !exportfile.ValidString(cl.id):
 			_ = c.w.LeaveOut("session", cl.id, "its client ID is invalid")
