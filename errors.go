@@ -25,9 +25,11 @@ var (
 	ErrInvalid = errors.New("invalid argument")
 	// ErrTooLarge means that a message exceeds maxPacketSizeInByte or the limit of the store.
 	ErrTooLarge = errors.New("the message is too large")
-	// ErrFull means that the disk is full, or that there are too many delayed messages.
+	// ErrFull means that the disk is full, that there are too many delayed messages, or that there
+	// is no room to replace a retained message. Nothing has been published.
 	ErrFull = errors.New("the store is full")
-	// ErrNotRetained means that the message was published, but there was no room to retain it.
+	// ErrNotRetained means that the message was published, but there was no room to retain it. Its
+	// topic has no retained message now.
 	ErrNotRetained = node.ErrNotRetained
 	// ErrNameInUse means that a running subscription of this broker has the same durable name.
 	ErrNameInUse = consumer.ErrNameInUse

@@ -16,7 +16,7 @@ import (
 // maxPublishing limits the messages of callers that wait for the store, or have given up on it.
 const maxPublishing = 1024
 
-// ErrNotRetained means that Publish has cleared the RETAIN flag.
+// ErrNotRetained means that Publish has set store.Message.NotRetained.
 var ErrNotRetained = errors.New("the message was published, but there is no room to retain it")
 
 // tooLargeError is a store.ErrTooLarge for a message above the packet limit.

@@ -48,6 +48,12 @@ func (b *inputBatch) add(p *mqtt.Publish) *store.Message {
 	return m
 }
 
+// removeLast undoes add.
+func (b *inputBatch) removeLast() {
+	n := len(b.messages) - 1
+	b.messages, b.ids = slices.Delete(b.messages, n, n+1), b.ids[:n]
+}
+
 func (b *inputBatch) clearMessages() {
 	const maxKeptForward = 32 << 10
 	clear(b.messages)

@@ -32,16 +32,11 @@ func (c *Consumer) TakeMissed() (names map[string]bool) {
 }
 
 // Admit prepares p, whose topic is name, for Submit. It clears the RETAIN flag if retained messages
-// are disabled or, at QoS 0, do not fit. It returns an error if no client may publish p.
+// are disabled. It returns an error if no client may publish p.
 func (c *Consumer) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 	p.Retain = p.Retain && c.m.opts.Capabilities.Retain
 	if policy := &c.m.opts.Policy; policy.exceedsPayload(len(p.Payload)) {
 		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, len(p.Payload))
-	}
-	if p.Retain && p.QoS == 0 { // no acknowledgment would report it
-		p.Retain = c.env.applyRetainQuota(&store.Message{
-			Topic: name, Payload: p.Payload, Forward: p.Forward, Retain: true, Origin: c.origin,
-		}) == nil
 	}
 	name, malformed := c.m.checkDelayed(name)
 	if malformed != nil {
@@ -112,10 +107,10 @@ func (c *Consumer) Release(ids []uint16) error {
 // the message too if it subscribes to the topic. Like the state that the bridge reports to the
 // remote broker, it is accepted on a full disk.
 func (c *Consumer) PublishState(name, payload string) *mqtt.Error {
-	_, fault := c.m.Publish(&store.Message{
+	_, fault := c.m.publishChecked(&store.Message{
 		Topic: name, Payload: []byte(payload), QoS: 1, Retain: c.m.opts.Capabilities.Retain,
 		Publisher: store.NewPublisher(c.id, c.principal), Birth: c.m.opts.Capabilities.Retain, WillID: c.origin,
-	})
+	}, false)
 	return fault
 }
 

@@ -61,13 +61,13 @@ func (c *Consumer) IsIncoming(rec *store.Record) bool { return rec.Origin == c.o
 
 // ClearRetained deletes a retained message on behalf of the remote broker.
 func (c *Consumer) ClearRetained(name string) *mqtt.Error {
-	publish := c.m.PublishAt
+	publish := c.m.publishChecked
 	if topic.TooDeep(name) { // an earlier version stored it, and the bridge would retry forever
 		publish = c.m.publishUnchecked
 	}
 	_, fault := publish(&store.Message{
 		Topic: name, QoS: 1, Retain: true, Origin: c.origin, Publisher: store.NewPublisher(c.id, c.principal),
-	})
+	}, false)
 	return fault
 }
 
@@ -82,13 +82,13 @@ func (c *Consumer) RecoverRetained(p *mqtt.Publish, name string) error {
 	}
 	incoming := m
 	incoming.Origin = c.origin
-	if _, fault := c.m.Publish(&incoming); fault != nil {
+	if _, fault := c.m.publishChecked(&incoming, false); fault != nil {
 		return fault
 	}
 	return c.RestoreRetained(&m)
 }
 
-// RestoreRetained makes a message that has been delivered before the retained message again.
+// RestoreRetained sets or deletes a retained message without delivering anything.
 func (c *Consumer) RestoreRetained(m *store.Message) error {
 	w := store.NewWaiter()
 	c.m.opts.Store.SetRetained(m, w, 0)

@@ -5,11 +5,9 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
@@ -42,34 +40,6 @@ type env struct {
 	stop     chan struct{} // closed by Manager.Close
 
 	largestRetainer atomic.Value // see Manager.LargestRetainer
-}
-
-// applyRetainQuota clears the RETAIN flag of msg if there is no room to retain the message, and
-// returns the reason as an error. The message can still be delivered to current subscribers.
-func (e *env) applyRetainQuota(msg *store.Message) error {
-	if !msg.Retain || e.isDelayed(msg.Topic) { // a delayed message needs room only when it is due
-		return nil
-	}
-	return e.applyRetainQuotaNow(msg)
-}
-
-// applyRetainQuotaNow is applyRetainQuota for a message that is not delayed, whatever its topic.
-func (e *env) applyRetainQuotaNow(msg *store.Message) error {
-	if !msg.Retain {
-		return nil
-	}
-	err := e.opts.Store.RoomToRetain(msg)
-	if err != nil {
-		e.largestRetainer.Store(fair.HolderIn(err))
-		e.clearRetain(msg)
-	}
-	return err
-}
-
-// clearRetain clears the RETAIN flag of msg, which is a drop for all future subscribers.
-func (e *env) clearRetain(msg *store.Message) {
-	e.stats.Dropped.Drop("", &store.Record{Position: noPosition, Topic: msg.Topic, QoS: msg.QoS, Origin: msg.Origin}, drop.NotRetained)
-	msg.Retain = false
 }
 
 // append stores msg and waits until it is durable or the Manager is closed. If delay is set, its

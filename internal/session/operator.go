@@ -102,15 +102,20 @@ func (m *Manager) evict(ctx context.Context, id string) (own *Client, found bool
 
 // Publish publishes msg on behalf of an operator. The topic is validated, but permissions are not
 // checked. Publish waits until the message is as durable as a client's message would be. If there
-// is no room to retain the message, it is published without RETAIN and retained is false.
+// is no room to retain the message, it is refused or retained is false, as for an MQTT 5 client.
 func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error) {
 	_, fault = m.PublishAt(msg)
-	return fault == nil && msg.Retain, fault
+	return fault == nil && msg.Retains(), fault
 }
 
-// PublishAt is like Publish, but returns the message's position, and clears msg.Retain if there is
-// no room to retain it. The offset is -1 for a QoS 0 message and for a delayed message.
+// PublishAt is like Publish, but returns the message's position, and sets msg.NotRetained if there
+// is no room to retain it. The offset is -1 for a QoS 0 message and for a delayed message.
 func (m *Manager) PublishAt(msg *store.Message) (store.Position, *mqtt.Error) {
+	return m.publishChecked(msg, true)
+}
+
+// publishChecked implements PublishAt. See applyRetainQuota for canRefuse.
+func (m *Manager) publishChecked(msg *store.Message, canRefuse bool) (store.Position, *mqtt.Error) {
 	about := []any{"topic", msg.Topic}
 	name, fault := m.checkDelayed(msg.Topic)
 	if fault == nil {
@@ -127,16 +132,18 @@ func (m *Manager) PublishAt(msg *store.Message) (store.Position, *mqtt.Error) {
 	case msg.Retain && !m.opts.Capabilities.Retain:
 		return noPosition, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
-	return m.publishUnchecked(msg)
+	return m.publishUnchecked(msg, canRefuse)
 }
 
-// publishUnchecked is PublishAt without the validation.
-func (m *Manager) publishUnchecked(msg *store.Message) (store.Position, *mqtt.Error) {
+// publishUnchecked is publishChecked without the validation.
+func (m *Manager) publishUnchecked(msg *store.Message, canRefuse bool) (store.Position, *mqtt.Error) {
 	delay := m.isDelayed(msg.Topic)
 	if msg.Retain && !delay {
 		store.PaceRetained(m.opts.Store, msg.Topic)
+		if isRefused, err := m.applyRetainQuota(msg, canRefuse); isRefused {
+			return noPosition, storeFault(err)
+		}
 	}
-	_ = m.applyRetainQuota(msg) // the caller learns of a failure from msg.Retain
 	at, err := m.appendAt(msg, delay)
 	if err != nil {
 		return noPosition, storeFault(err)

@@ -20,7 +20,7 @@ type Policy struct {
 // delayed message is when it is due. The RETAIN flag must be final.
 func (e *env) LimitExpiry(m *store.Message) {
 	limit := e.opts.Policy.MaxMessageExpiry
-	if limit == 0 || m.Retain || m.Withdrawn {
+	if limit == 0 || m.Retains() || m.Withdrawn {
 		return
 	}
 	if latest := e.now() + limit.Milliseconds(); m.Expires == 0 || m.Expires > latest {

@@ -32,9 +32,10 @@ func (e *env) newScheduler() *delayed.Scheduler {
 		},
 		ApplyLimits: func(m *store.Message) {
 			if m.Retain && !e.opts.Capabilities.Retain { // it was enabled when the message arrived
-				e.clearRetain(m)
+				e.countNotRetained(m)
+				m.Retain = false
 			}
-			_ = e.applyRetainQuotaNow(m) // counted, and logged with the other drops
+			_ = e.applyRetainQuotaWhenDue(m) // counted, and logged with the other drops
 			e.LimitExpiry(m)
 		},
 	})

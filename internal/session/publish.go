@@ -47,6 +47,9 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	}
 	in.lastTopic = name
 	if in.env.opts.Policy.exceedsPayload(len(p.Payload)) {
+		if err := in.clearAfterDrop(p, full); err != nil {
+			return err
+		}
 		return in.answerPublish(p, in.dropLargePayload(name, len(p.Payload)))
 	}
 	if p.Retain && !in.env.isDelayed(full) {
@@ -77,12 +80,12 @@ func (in *receiver) authorize(p *mqtt.Publish, name, full string) error {
 	if in.policy.validator != nil {
 		return in.validatePublish(p, name, full)
 	}
-	in.accept(p, full)
-	return nil
+	return in.accept(p, full)
 }
 
-// accept adds a PUBLISH that has passed all checks to the batch.
-func (in *receiver) accept(p *mqtt.Publish, name string) {
+// accept adds a PUBLISH that has passed all other checks to the batch, unless the limits of
+// retained messages refuse it.
+func (in *receiver) accept(p *mqtt.Publish, name string) error {
 	m := in.batch.add(p)
 	m.Topic, m.Origin, m.Publisher = name, in.origin, store.NewPublisher(in.id, in.principal)
 	if p.HasMessageExpiry {
@@ -91,15 +94,23 @@ func (in *receiver) accept(p *mqtt.Publish, name string) {
 	if in.will != nil && name == in.env.realTopic(in.will.Topic) {
 		in.markOnWillTopic(m)
 	}
-	if err := in.env.applyRetainQuota(m); err != nil {
+	if in.env.isDelayed(name) { // the limits apply when it is due
+		return nil
+	}
+
+	if isRefused, err := in.env.applyRetainQuota(m, m.Retain && in.canRefuse()); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)
 		e := storeFault(err)
+		e.LogFields = append(e.LogFields, "topic", name)
+		if isRefused {
+			in.batch.removeLast()
+			return in.refusePublish(p, e)
+		}
 		e.Code = mqtt.Success // the publish itself succeeds
 		in.report(msgNotRetained, e)
 	}
-	if !in.env.isDelayed(name) {
-		in.env.LimitExpiry(m)
-	}
+	in.env.LimitExpiry(m)
+	return nil
 }
 
 // topicOf returns the topic name of p, resolving or registering its topic alias [MQTT-3.3.2-7 to

@@ -107,7 +107,7 @@ func (s *skippedPublish) refuse(p *mqtt.Publish) error {
 	switch {
 	case in.env.opts.Policy.exceedsPayload(payload):
 		s.answer = in.dropLargePayload(name, payload)
-		return nil
+		return in.clearAfterDrop(p, name)
 	case limits.ClosesAboveMaxPacket && s.size > limits.MaxPacket:
 		e := s.fault(name)
 		e.Code, e.Reason, e.Skipped = mqtt.PacketTooLarge, "the packet is too large", false
@@ -119,6 +119,9 @@ func (s *skippedPublish) refuse(p *mqtt.Publish) error {
 	}
 	in.env.stats.Rejected[RejectedLarge].Add(1)
 	in.report(msgPublishRefused, s.fault(name))
+	if p.QoS == 0 {
+		return in.clearAfterDrop(p, name)
+	}
 	return nil
 }
 

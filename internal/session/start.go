@@ -42,7 +42,7 @@ func New(opts Options) (*Manager, error) {
 	m.delays = m.newScheduler()
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop, KeepWaiting: m.extendsTimeouts,
-		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.appendAndTraceWill,
+		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaWhenDue, Append: m.appendAndTraceWill,
 		BatchBytes: opts.Limits.BatchBytes,
 		Discarded:  func(client string) { m.dropUnread(client, 1, store.DropNoSpace) },
 	})

@@ -30,8 +30,7 @@ func (in *receiver) validatePublish(p *mqtt.Publish, name, full string) error {
 	refusal, err := in.validate(&auth.Content{Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Forward: p.Forward})
 	switch {
 	case refusal == nil && err == nil:
-		in.accept(p, full)
-		return nil
+		return in.accept(p, full)
 	case !in.isLive(): // the connection ended during the call
 		return nil
 	case err != nil:

@@ -36,6 +36,8 @@ var (
 	ErrCorrupt = errors.New("store: corrupt")
 	// ErrQuota means that a limit on retained messages was reached.
 	ErrQuota = errors.New("store: quota exceeded")
+	// ErrReplacement accompanies ErrQuota if the topic already has a retained message.
+	ErrReplacement = errors.New("the topic's retained message cannot be replaced")
 	// ErrUnavailable means that the server needed for the operation is not responding. The caller
 	// should retry later.
 	ErrUnavailable = errors.New("store: unavailable")
@@ -101,7 +103,11 @@ type Message struct {
 	QoS     byte
 	// Retain is the RETAIN flag as published. The message becomes the retained message of Topic or,
 	// if Payload is empty, deletes it.
-	Retain  bool
+	Retain bool
+	// NotRetained accompanies Retain if there is no room for the message. It is delivered as it was
+	// published, but only deletes the retained message of Topic, which it has made stale.
+	NotRetained bool
+
 	Origin  uint64 // hash of the publisher's client ID, for the No Local option
 	Expires int64  // Unix milliseconds, or 0 if the message never expires
 	Forward []byte // encoded MQTT 5 properties to forward (mqtt.Publish.Forward)
@@ -143,6 +149,18 @@ type Message struct {
 	BeforeWill *sync.WaitGroup
 }
 
+// Retains reports whether m takes effect as a retained message in the way that it was published.
+func (m *Message) Retains() bool { return m.Retain && !m.NotRetained }
+
+// RetainedValue returns what m, which has Retain set, leaves as the retained message of its topic.
+// That is m itself, or a deletion.
+func (m *Message) RetainedValue() *Message {
+	if !m.NotRetained {
+		return m
+	}
+	return &Message{Topic: m.Topic, QoS: m.QoS, Retain: true, Origin: m.Origin, Publisher: m.Publisher}
+}
+
 // IsClientWill reports whether m is the will of a client. Delayed messages and disconnect events
 // are only stored as wills.
 func (m *Message) IsClientWill() bool { return m.Will && !KindOf(m.Client).IsHidden() }
@@ -157,10 +175,13 @@ type Record struct {
 	Retain   bool
 	Will     bool // see Message.IsClientWill; only for operators, because MQTT has no such flag
 	Spelling Spelling
-	Origin   uint64
-	Expires  int64 // Unix milliseconds, or 0 if the message never expires
-	Forward  []byte
-	Order    Order
+
+	NotRetained bool // see Message
+
+	Origin  uint64
+	Expires int64 // Unix milliseconds, or 0 if the message never expires
+	Forward []byte
+	Order   Order
 	// NextSubscription is Events.NextSubscription at the time of the publish, for a QoS 0 message
 	// that had to wait and is not retained. It is 0 for all others. Such a message takes no offset,
 	// so PublishedAt cannot order it relative to the subscriptions that start where it does.
@@ -298,8 +319,8 @@ type Retained interface {
 	// is durable, even at QoS 0.
 	SetRetained(m *Message, done Completion, token uint64)
 	// RoomToRetain checks whether there is room to retain m, which has Retain set. If it returns an
-	// error, m should be appended without Retain. The error is ErrQuota if there are too many
-	// retained messages, or ErrFull if the disk is full. Deleting a retained message needs no room.
+	// error, m has to be refused, or appended with NotRetained. The error is ErrQuota if there are
+	// too many retained messages, or ErrFull if the disk is full. A deletion needs no room.
 	// It clears m.Birth if m has to be treated like any other message.
 	RoomToRetain(m *Message) error
 	// MayHaveRetained reports whether any retained message may exist. It is false only if none is

@@ -32,12 +32,19 @@ func (o *oracle) checkRetained(sub *subscription) {
 				return true
 			}
 			mayDrop := o.reasonsToDrop(sub, n, pending)&^deleted != 0 || (interrupted && min(n.qos, sub.qos) == 0)
-			return n.retain && (n.size == 0 || !sub.covers(n) || mayDrop || o.mayBePurged(n, pending.to))
+			clears := n.size == 0 || o.mayBeUnretained(n)
+			return n.retain && (clears || !sub.covers(n) || mayDrop || o.mayBePurged(n, pending.to))
 		})
 		if !satisfied {
 			o.report("retained message lost", "%s subscribed to %s at %v, but never received %v", d.name, sub.name, pending.from, m)
 		}
 	}
+}
+
+// mayBeUnretained reports whether m may have cleared its topic's value instead of replacing it,
+// because a full disk does not retain a QoS 0 message.
+func (o *oracle) mayBeUnretained(m *message) bool {
+	return (m.qos == 0 && o.mayBeFull(m.published)) || (len(o.sites) > 1 && o.crossingQoS(m) == 0 && o.mayBeFull(o.crossing(m)))
 }
 
 // isRetainedBy reports whether a site had durably retained m before t.

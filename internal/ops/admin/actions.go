@@ -142,7 +142,7 @@ func (a *Admin) publish(msg *store.Message) (done Published, _ *Error) {
 	if fault != nil {
 		return done, publishError(fault)
 	}
-	done.Retained = msg.Retain
+	done.Retained = msg.Retains()
 	if at.Offset >= 0 {
 		done.Position = at.String()
 	}

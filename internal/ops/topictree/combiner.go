@@ -68,7 +68,7 @@ func (b *buffer) add(it *item, rec *store.Record) (full bool) {
 	if rec.Retain {
 		it.flags = it.flags&^flagRetained | flagRetain | flagRetainChanged
 		switch {
-		case len(rec.Payload) > 0:
+		case len(rec.Payload) > 0 && !rec.NotRetained:
 			it.flags |= flagRetained
 		case rec.Origin == ForgetOrigin:
 			it.flags |= flagRemoved

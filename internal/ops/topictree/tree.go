@@ -122,7 +122,8 @@ func (t *Tree) ObserveMessage(m *store.Message) {
 		return
 	}
 	hint := hints.Get().(*int)
-	t.Observe([]store.Record{{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Origin: m.Origin}}, hint)
+	rec := store.Record{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, NotRetained: m.NotRetained, Origin: m.Origin}
+	t.Observe([]store.Record{rec}, hint)
 	hints.Put(hint)
 }
 

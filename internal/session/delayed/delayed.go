@@ -45,8 +45,8 @@ type Options struct {
 	Stop <-chan struct{}
 	// IsBanned reports whether a publisher is banned.
 	IsBanned func(client, user string) bool
-	// ApplyLimits adapts a due message to today's settings and quotas. It clears the RETAIN flag of
-	// a message that cannot be retained, and then limits its expiry.
+	// ApplyLimits adapts a due message to today's settings and quotas. It marks a message that
+	// cannot be retained, and then limits its expiry.
 	ApplyLimits func(*store.Message)
 	// LeaveRetained means that this node retains no messages, but other nodes may.
 	LeaveRetained bool

@@ -26,8 +26,7 @@ type Options struct {
 	KeepWaiting func() bool
 	// Allowed reports whether the client may still publish its will.
 	Allowed func(client, principal string, w *store.Will) bool
-	// ApplyRetainQuota clears the RETAIN flag of a message that cannot be retained, and returns the
-	// reason.
+	// ApplyRetainQuota sets NotRetained if a message cannot be retained, and returns the reason.
 	ApplyRetainQuota func(*store.Message) error
 	// Append stores a message and waits until it is durable. Once Stop is closed, it returns
 	// ErrStopping. With delay, it stores a delayed message; see store.Will.Delayed.
@@ -245,14 +244,13 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	p.end(o.Client, w, err)
 }
 
-// appendWill appends msg, which is the client's will. It clears RETAIN if there is no room to
-// retain the message.
+// appendWill appends msg, which is the client's will.
 func (p *Publisher) appendWill(o *store.PendingWill, msg *store.Message) error {
 	if o.Will.Delayed && !msg.Withdrawn { // it needs room only when it is due
 		return p.opts.Append(msg, true)
 	}
 	if err := p.opts.ApplyRetainQuota(msg); err != nil {
-		p.opts.Log.Warn("no room to retain a will message; publishing it without RETAIN", "client", o.Client, "topic", msg.Topic,
+		p.opts.Log.Warn("no room to retain a will message; publishing it and clearing the retained message", "client", o.Client, "topic", msg.Topic,
 			"err", err)
 	}
 	return p.opts.Append(msg, false)

@@ -109,7 +109,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 
 // sizeInView returns how much the view keeps of m, whose record has the given size.
 func sizeInView(m *store.Message, size int) int {
-	if !m.Retain {
+	if !m.Retains() {
 		return 0
 	}
 	return size + 2*len(m.Topic) // the topic is also in two keys

@@ -64,7 +64,7 @@ func affectsView(kind, flags byte) bool {
 func (b *batch) add(rec []byte, done store.Completion, token uint64) {
 	b.items = append(b.items, item{done: done, token: token, count: 1, rec: rec})
 	b.size += len(rec)
-	if affectsView(rec[offKind]&^kindHasPublisher, rec[offFlags]) {
+	if affectsView(rec[offKind]&^kindBits, rec[offFlags]) {
 		b.views++
 	}
 }

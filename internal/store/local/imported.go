@@ -49,7 +49,11 @@ func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint6
 		s.sawRetained.Store(true)
 		f := layOutMessage(m)
 		f.h.kind = kindRetained
-		err = s.put(&f, m, space.Ordinary, done, token)
+		class := space.Ordinary
+		if len(m.Payload) == 0 { // a deletion is accepted on a full disk
+			class = s.classOfMessage(m)
+		}
+		err = s.put(&f, m, class, done, token)
 		s.hurry()
 	}
 	if err != nil {

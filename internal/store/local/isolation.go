@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -77,7 +76,7 @@ func (s *Store) chargeFor(m *store.Message) (c charge) {
 	}
 	c.user = m.Publisher.Holder()
 	c.applies = c.user != fair.Nobody
-	if m.Retain {
+	if m.Retains() {
 		c.retained = m
 	}
 	return c
@@ -202,30 +201,18 @@ func (d *diskShares) confirmRefusal(c *charge, n int64, now time.Time) error {
 }
 
 // compareRetained exempts the deletion of a retained message, and a replacement that cannot become
-// pending. Refusing one that is larger than its predecessor would keep an outdated value.
+// pending. A user beyond its share can thus keep its topics up to date.
 func (s *Store) compareRetained(c *charge) error {
 	m := c.retained
 	c.retained = nil
 	s.opts.BeforeWait()
-	var old []byte
-	find := func() (err error) {
-		old, err = kv.Get(s.view.db, retainedKey(m.Topic))
+	exists, err := s.hasRetained(m.Topic)
+	if err != nil {
 		return err
-	}
-	if err := s.withView(find); err != nil {
-		return err
-	}
-	if old == nil { // it may still be on its way to the view
-		if err := s.awaitAppended(); err != nil {
-			return err
-		}
-		if err := s.withView(find); err != nil {
-			return err
-		}
 	}
 
-	deletes := len(m.Payload) == 0 && old != nil
-	c.replaces = len(m.Payload) == 0 || old != nil
+	deletes := len(m.Payload) == 0 && exists
+	c.replaces = len(m.Payload) == 0 || exists
 	c.applies = !deletes && (!c.replaces || m.QoS > 0)
 	return nil
 }

@@ -53,10 +53,10 @@ func (s *Store) appendQoS0(m *store.Message) error {
 	if err := s.checkSize(m); err != nil {
 		return err
 	}
-	if !m.Retain {
+	if !m.Retain || s.hasNothingToClear(m) {
 		return s.deliverInOrder([]store.Message{*m})
 	}
-	return s.appendRetainedQoS0(m, s.classOfMessage(m))
+	return s.appendRetainedQoS0(m, s.classOfMessage(m.RetainedValue()))
 }
 
 func (s *Store) appendRetainedQoS0(m *store.Message, class space.Class) error {
@@ -78,12 +78,13 @@ func (s *Store) appendRetainedQoS0(m *store.Message, class space.Class) error {
 // it does not hold m, it lists it as a directDelivery.
 func (s *Store) writeRetainedQoS0(m *store.Message, class space.Class, key uint64) (held bool, err error) {
 	s.sawRetained.Store(true)
-	f := layOutMessage(m)
-	s.preparePut(&f, m)
+	value := m.RetainedValue()
+	f := layOutMessage(value)
+	s.preparePut(&f, value)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.putLocked(&f, m, class, nil, 0); err != nil {
+	if err := s.putLocked(&f, value, class, nil, 0); err != nil {
 		return false, err
 	}
 

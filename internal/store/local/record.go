@@ -50,6 +50,8 @@ const (
 	maxFixed     = 8 + 8 + 4 + 4 // total size of the optional fixed-size parts of a body
 
 	kindHasPublisher byte = 0x80 // since segment version 3
+	kindNotRetained  byte = 0x40 // see store.Message.NotRetained; since segment version 4
+	kindBits              = kindHasPublisher | kindNotRetained
 
 	noWatermark = math.MaxUint32 // the lag of a record without a sync watermark
 )
@@ -87,7 +89,7 @@ type header struct {
 	flags    byte
 	topicLen uint16
 
-	hasPublisher bool
+	hasPublisher, notRetained bool
 }
 
 // size returns the size of the whole record in bytes.
@@ -104,6 +106,9 @@ func (h *header) put(dst []byte, salt uint32) {
 	dst[offKind], dst[offFlags] = h.kind, h.flags
 	if h.hasPublisher {
 		dst[offKind] |= kindHasPublisher
+	}
+	if h.notRetained {
+		dst[offKind] |= kindNotRetained
 	}
 	le.PutUint16(dst[offTopicLen:], h.topicLen)
 	le.PutUint32(dst, crc32.Update(salt, castagnoli, dst[4:recordHeader]))
@@ -128,7 +133,7 @@ func (h *header) decode(b []byte) {
 	b = b[:recordHeader]
 	h.bodyCRC, h.length, h.lag = le.Uint32(b[4:]), le.Uint32(b[8:]), le.Uint32(b[offLag:])
 	h.offset, h.time = int64(le.Uint64(b[offOffset:])), int64(le.Uint64(b[offTime:]))
-	h.kind, h.hasPublisher = b[offKind]&^kindHasPublisher, b[offKind]&kindHasPublisher != 0
+	h.kind, h.hasPublisher, h.notRetained = b[offKind]&^kindBits, b[offKind]&kindHasPublisher != 0, b[offKind]&kindNotRetained != 0
 	h.flags, h.topicLen = b[offFlags], le.Uint16(b[offTopicLen:])
 }
 
@@ -192,7 +197,8 @@ func layOutMessage(m *store.Message) (f messageLayout) {
 		kind = kindRetained
 	}
 	f.h = header{
-		length: uint32(length), lag: noWatermark, kind: kind, flags: flags, topicLen: uint16(len(m.Topic)), hasPublisher: hasPublisher,
+		length: uint32(length), lag: noWatermark, kind: kind, flags: flags, topicLen: uint16(len(m.Topic)),
+		hasPublisher: hasPublisher, notRetained: m.NotRetained,
 	}
 	return f
 }
@@ -240,6 +246,7 @@ func appendOwnMessage(dst []store.Record, h *header, body []byte) []store.Record
 func decodeMessage(rec *store.Record, h *header, b []byte) (client string, packetID uint16, ok bool) {
 	le := binary.LittleEndian
 	rec.Offset, rec.QoS, rec.Retain, rec.Order.Time = h.offset, h.flags&flagQoS, h.flags&flagRetain != 0, h.time
+	rec.NotRetained = h.notRetained
 	if len(b) < fixedSize(h.flags) {
 		return "", 0, false
 	}

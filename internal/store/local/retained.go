@@ -61,6 +61,34 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	return err
 }
 
+// hasRetained reports whether a topic has a retained message. It may wait for a sync.
+func (s *Store) hasRetained(name string) (exists bool, err error) {
+	find := func() error {
+		value, err := kv.Get(s.view.db, retainedKey(name))
+		exists = value != nil
+		return err
+	}
+	if err := s.withView(find); err != nil || exists {
+		return exists, err
+	}
+	if err := s.awaitAppended(); err != nil { // it may still be on its way to the view
+		return false, err
+	}
+	err = s.withView(find)
+	return exists, err
+}
+
+// hasNothingToClear reports whether a QoS 0 message with NotRetained needs no record. It finds out
+// only if the disk is short of space, where a stream of such records would use up the reserve.
+func (s *Store) hasNothingToClear(m *store.Message) bool {
+	if !m.NotRetained || !s.ledger.Usage().Lacks(0) {
+		return false
+	}
+	s.opts.BeforeWait()
+	exists, err := s.hasRetained(m.Topic)
+	return err == nil && !exists
+}
+
 // largeRetained is the size from which a retained message is many times a normal block of the view.
 const largeRetained = 64 << 10
 

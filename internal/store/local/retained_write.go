@@ -56,14 +56,14 @@ func (c *retainedChanges) add(name string, offset, only int64, size int) (value 
 	return value
 }
 
-// retain makes a record the retained message of its topic or, if its payload is empty, deletes the
-// retained message [MQTT-3.3.1-5] [MQTT-3.3.1-6].
+// retain makes a record the retained message of its topic or, if its payload is empty or has no
+// room, deletes the retained message [MQTT-3.3.1-5] [MQTT-3.3.1-6].
 func (t *txn) retain(h *header, body []byte) error {
 	p, err := parseMessage(h, body)
 	if err != nil {
 		return err
 	}
-	if len(p.rec.Payload) == 0 {
+	if len(p.rec.Payload) == 0 || h.notRetained {
 		t.retained.add(p.rec.Topic, h.offset, -1, 0)
 		return nil
 	}

@@ -99,6 +99,7 @@ func (d *sinkBuffer) flushWithHeld(sink func([]store.Record), held []heldMessage
 func setUnwritten(r *store.Record, m *store.Message) {
 	r.Offset, r.Topic, r.Payload, r.Retain, r.Will = -1, m.Topic, m.Payload, m.Retain, m.Will
 	r.Origin, r.Expires, r.Forward, r.Publisher = m.Origin, m.Expires, m.Forward, m.Publisher
+	r.NotRetained = m.NotRetained
 }
 
 // deliverDirect passes QoS 0 messages straight to the sink, bypassing the log.

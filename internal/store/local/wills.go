@@ -69,7 +69,7 @@ func (s *Store) prepareQoS0Will(m *store.Message) error {
 	if err := cmp.Or(s.checkSize(m), s.awaitEarlier(m)); err != nil || !m.Retain {
 		return err
 	}
-	return s.write(m, space.Favored, nil, 0)
+	return s.write(m.RetainedValue(), space.Favored, nil, 0)
 }
 
 // EarlierWills implements store.Sessions.

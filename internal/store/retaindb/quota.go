@@ -92,8 +92,12 @@ func (q *Quota) admitWithinLimits(it Item) error {
 
 	var used amount
 	_, used.bytes = q.Totals()
-	if added := it.Size - replaced; q.Bytes > 0 && added > 0 && used.bytes+added > q.Bytes {
-		return q.refuse(allBytes, "maxRetainedBytes", "retained messages use %d bytes, and the limit is %d", used.bytes, q.Bytes)
+	if added := it.Size - replaced; q.Bytes > 0 && added > 0 && need.bytes > 0 && used.bytes+added > q.Bytes {
+		err := q.refuse(allBytes, "maxRetainedBytes", "retained messages use %d bytes, and the limit is %d", used.bytes, q.Bytes)
+		if need.topics == 0 {
+			err = fmt.Errorf("%w: %w", store.ErrReplacement, err)
+		}
+		return err
 	}
 	if need.topics > 0 && q.Topics > 0 {
 		first := topic.First(it.Topic)
@@ -107,7 +111,7 @@ func (q *Quota) admitWithinLimits(it Item) error {
 		}
 	}
 
-	// A replacement is exempt from the share, because its refusal would keep an outdated value.
+	// A replacement is exempt from the share, so that a user's topics stay up to date.
 	if !q.isolates(it) || need.topics == 0 || followsAnother {
 		return nil
 	}
@@ -115,7 +119,7 @@ func (q *Quota) admitWithinLimits(it Item) error {
 }
 
 // growth returns what a message adds to the view, and the stored size of the one that it replaces.
-// The bytes of a replacement are exact only for a status message, which spares decoding the others.
+// The bytes of a replacement are exact only near the limit, which spares decoding the others.
 func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	value, done, err := q.DB.Get(TopicKey(q.Kind, it.Topic))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -126,7 +130,7 @@ func (q *Quota) growth(it Item) (need amount, replaced int64, err error) {
 	defer done.Close() //nolint:errcheck // cannot fail
 
 	var old Item
-	if it.Status.content > 0 {
+	if _, used := q.Totals(); it.Status.content > 0 || (q.Bytes > 0 && used+it.Size > q.Bytes) {
 		old, err = q.Describe(q.DB, value)
 	}
 	return amount{0, it.Size - old.Size}, q.sizeOf(value), err

@@ -108,6 +108,9 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 		Topic: name, Spelling: f.spelling, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
 		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties), Publisher: d.readPublisher(&f),
 	}
+	if string(f.retain) == "2" {
+		s.Record.Retain, s.Record.NotRetained = true, true
+	}
 	s.Record.Will = s.Record.Publisher.Client != "" && isWillKey(f.key, s.Record.Origin)
 	if f.after != nil {
 		s.After, s.Resent = ParseResentAfter(f.after)

@@ -119,6 +119,8 @@ const (
 	emptyProps    = propEmpty + "\x01true\x02"
 	notEmptyProps = propEmpty + "\x01false\x02"
 	retainProps   = propRetain + "\x011\x02"
+	// notRetainedProps is for store.Message.NotRetained. Version 0.8 reads it as no RETAIN flag.
+	notRetainedProps = propRetain + "\x012\x02"
 )
 
 // Encoded is a message in the form in which it is sent to RocketMQ. Its slices are valid until the
@@ -213,7 +215,9 @@ func (e *Encoder) putFixed(m *store.Message) {
 	} else {
 		e.props = append(e.props, notEmptyProps...)
 	}
-	if m.Retain {
+	if m.NotRetained {
+		e.props = append(e.props, notRetainedProps...)
+	} else if m.Retain {
 		e.props = append(e.props, retainProps...)
 	}
 }

@@ -198,9 +198,8 @@ func (l *Messages) AddPublishers(recs []store.Record) error {
 	return l.view.AddPublishers(recs)
 }
 
-// RoomToRetain returns an error if m cannot be retained and must be appended without its Retain
-// flag; see store.Store. When this node deletes a retained message, its quota becomes available
-// immediately.
+// RoomToRetain implements store.Retained. When this node deletes a retained message, its quota
+// becomes available immediately.
 func (l *Messages) RoomToRetain(m *store.Message) error {
 	if l == nil || l.view.HasRoom(m) {
 		return nil

@@ -56,7 +56,7 @@ type pendingRecord struct {
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
 // the byte budget. If it returns an error, nothing has been written.
 func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
-	g := l.producer
+	g, m := l.producer, m.RetainedValue()
 	q := l.queues[l.view.QueueOf(m.Topic)]
 	if err := q.checkWritable(g.Elapsed(), l.opts.QueueFailover); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 
 // Backdate implements produce.Recorder.
 func (r *pendingRecord) Backdate(m *store.Message, published int64) {
-	r.rec = retained.AppendRecord(r.rec[:0], m, published)
+	r.rec = retained.AppendRecord(r.rec[:0], m.RetainedValue(), published)
 }
 
 // Write implements produce.Recorder. It appends the record of a message that RocketMQ stored at the
