@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,10 +22,10 @@ import (
 // busyInterval is the time between the calls of Control.Busy.
 const busyInterval = 5 * time.Second
 
-// ConversionOptions returns the options with which the queues in a mosquitto.db find the configured
-// bridges.
+// ConversionOptions returns the options for a mosquitto.db that follow from the configuration.
 func ConversionOptions(c *config.Config) mosquittodb.Options {
 	o := mosquittodb.Options{Bridges: map[string]string{}, LocalIDs: map[string]string{}}
+	o.Anonymous = slices.ContainsFunc(c.AllListeners(), func(l *config.Listener) bool { return l.AllowAnonymous })
 	for name, b := range c.Bridges {
 		o.Bridges[name] = b.ClientID
 		if b.LocalClientID != "" {

@@ -20,18 +20,39 @@ app:$7$101$H+d/nJ9zV6aAtIit$qu754iTPHoXXoEXE+VyAIja1uLHo5Te8ga2oedm4GlJOXpPEQ/v8
 
 const swapACL = "user ann\ntopic read cmd/#\ntopic read state\nuser app\ntopic readwrite #\n"
 
+// fileLine returns a directive that names a file with the given text.
+func fileLine(t *testing.T, directive, text string) string {
+	path := filepath.Join(t.TempDir(), directive)
+	testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	return directive + " " + path
+}
+
+// After a restart, mosquitto 2.0.11 saves an anonymous client with another client's user name.
+func TestSwapWithAnonymousDevice(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t, broker.Options{Kind: broker.Mosquitto, NoRace: true, Conf: []string{fileLine(t, "password_file", swapPasswords)}})
+	named := connect(t, b.TCP, "named", asUser("ann", "secret"), mqtttest.Persistent)
+	named.Subscribe("cmd", 1)
+	named.Disconnect()
+	subscribeAndLeave(t, b.TCP, "anonymous", "cmd")
+	b.Stop()
+	b.Start()
+	publisher(t, b.TCP).Publish("cmd", "on", 1)
+	b.Stop()
+
+	b.Swap()
+	resume(t, b.TCP, "anonymous").ReceiveMessage("cmd", "on", 1)
+	resume(t, b.TCP, "named", asUser("ann", "secret")).ReceiveMessage("cmd", "on", 1)
+}
+
 // TestSwap stops a gateway's mosquitto during an outage of its hub, and starts rocketmqtt with the
 // same file and no other step.
 func TestSwap(t *testing.T) {
 	t.Parallel()
 	hub := broker.Start(t, broker.Options{Kind: broker.Mosquitto})
 	subscribeAndLeave(t, hub.TCP, "backend", "site/#")
-	dir := t.TempDir()
-	passwords, acl := filepath.Join(dir, "passwords"), filepath.Join(dir, "acl")
-	testutil.Must(t, os.WriteFile(passwords, []byte(swapPasswords), 0o600))
-	testutil.Must(t, os.WriteFile(acl, []byte(swapACL), 0o600))
 	gateway := broker.Start(t, broker.Options{Kind: broker.Mosquitto, NoRace: true, Conf: []string{
-		"password_file " + passwords, "acl_file " + acl, "queue_qos0_messages true",
+		fileLine(t, "password_file", swapPasswords), fileLine(t, "acl_file", swapACL), "queue_qos0_messages true",
 		"connection up", "address " + hub.TCP, "topic site/# out 1", "topic cmd/# in 1", "notifications false",
 	}})
 	ann, app := asUser("ann", "secret"), asUser("app", "secret")

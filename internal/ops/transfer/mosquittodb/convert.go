@@ -30,6 +30,8 @@ type Options struct {
 	Bridges map[string]string
 	// LocalIDs maps each local_clientid to the name of its bridge.
 	LocalIDs map[string]string
+	// Anonymous says that clients may connect without a user name; see forgetRepeatedUsers.
+	Anonymous bool
 	// RemoteIDs, if not nil, is filled with the client IDs that mosquitto has derived from its host
 	// name, by the name of the bridge.
 	RemoteIDs map[string]string
@@ -52,6 +54,9 @@ func Convert(w io.Writer, file *io.SectionReader, o Options) error {
 		return err
 	} else if err != nil && o.Doubt != nil {
 		o.Doubt(err)
+	}
+	if o.Anonymous {
+		db.forgetRepeatedUsers()
 	}
 	header := exportfile.Header{ID: hex.EncodeToString(db.sum), Source: fmt.Sprintf("mosquitto.db, version %d", db.version)}
 	header.Stopped = !db.autosave

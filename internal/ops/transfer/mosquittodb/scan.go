@@ -192,6 +192,21 @@ func (db *database) addClient(c clientChunk) {
 	db.client(c.id).clientChunk = c
 }
 
+// forgetRepeatedUsers discards the user names that several clients have. Once mosquitto has loaded
+// a file with the fault that addClient describes, an anonymous client has another one's name for
+// good, and would be refused its own session.
+func (db *database) forgetRepeatedUsers() {
+	count := map[string]int{}
+	for _, c := range db.clients {
+		count[c.user]++
+	}
+	for _, c := range db.clients {
+		if count[c.user] > 1 {
+			c.user = ""
+		}
+	}
+}
+
 // client returns the client with the given ID, and adds it if necessary.
 func (db *database) client(id string) *client {
 	c := db.byID[id]
