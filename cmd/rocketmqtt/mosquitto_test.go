@@ -144,7 +144,7 @@ func TestRunAsUser(t *testing.T) {
 		}
 	}
 	testutil.Must(t, os.Chmod(dir, 0o777))
-	if uid, log := serve("user nobody"); uid != want {
+	if uid, log := serve("user nobody\npersistence false"); uid != want {
 		t.Errorf("the broker runs as %s, want %s:\n%s", uid, want, log)
 	}
 }

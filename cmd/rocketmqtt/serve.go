@@ -101,7 +101,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 		Watchdog: service.PingWatchdog, WatchdogInterval: service.WatchdogTimeout / 2, Busy: service.ExtendStartup,
 	})
 	if err != nil {
-		err = s.adviseOnDataDir(err, cfg)
+		err = s.adviseOnDataDir(l.adviseOnLocation(err), cfg)
 		log.Error("failed", "error", err)
 		if !slices.Contains(cfg.Log.Destinations, config.LogToStderr) {
 			printError(stderr, err)
@@ -117,6 +117,9 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 	if err != nil {
 		return l, err
 	}
+	if err := l.checkWorkDir(); err != nil {
+		return l, err
+	}
 	if s.service != nil && l.cfg.Process.User == "" {
 		// As root, the broker would leave files that the service cannot open.
 		if info, err := os.Stat(s.storeMarker()); err == nil && !isOwnedByRoot(info) {
@@ -124,11 +127,11 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 		}
 	}
 	// The options contain the translation, so a mosquitto.conf that only root can read is fine.
-	warning, err := dropRoot(l.cfg, func() error { _, _, err := node.LoadConfig(l.options); return err })
+	warning, err := dropRoot(l.cfg, l.needsUnaskedStore(), func() error { _, _, err := node.LoadConfig(l.options); return err })
 	if warning != "" {
 		l.report.Warnings = append(l.report.Warnings, strings.ReplaceAll(warning, "\n", " "))
 	}
-	return l, err
+	return l, l.adviseOnLocation(err)
 }
 
 // reload reloads the configuration and passes it to the node. An invalid configuration is logged

@@ -19,4 +19,4 @@ func newSession() (*syscall.SysProcAttr, error) {
 }
 
 // dropRoot does nothing, because a service's account is configured in the system.
-func dropRoot(*config.Config, func() error) (warning string, err error) { return "", nil }
+func dropRoot(*config.Config, bool, func() error) (warning string, err error) { return "", nil }

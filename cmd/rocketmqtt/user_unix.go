@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/fsutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -27,7 +28,9 @@ type account struct {
 //
 // An account that fails the trial is an error, unless runAsUser is auto. Nobody has chosen the
 // account in that case, so the process stays root and dropRoot returns a warning.
-func dropRoot(cfg *config.Config, load func() error) (warning string, err error) {
+//
+// With createsDataDir, root first creates the data directory for the account.
+func dropRoot(cfg *config.Config, createsDataDir bool, load func() error) (warning string, err error) {
 	name, auto := cfg.Process.User, cfg.Process.User == config.UserAuto
 	if os.Geteuid() != 0 || name == "" {
 		return "", nil
@@ -43,7 +46,11 @@ func dropRoot(cfg *config.Config, load func() error) (warning string, err error)
 		return "", nil
 	}
 	if unusable == nil {
+		isCreated := createsDataDir && to.createNewDir(cfg.Store.DataDir) == nil // the trial reports a failure
 		unusable, err = to.try(func() error { return cmp.Or(checkWritable(cfg), checkPorts(cfg), load()) })
+		if unusable != nil && isCreated {
+			_ = os.Remove(cfg.Store.DataDir) // root must not keep its files in another user's directory
+		}
 		if err != nil {
 			return "", fmt.Errorf("runAsUser: stop acting as %s: %w", name, err)
 		}
@@ -77,6 +84,15 @@ func findAccount(name string) (*account, error) {
 	return &account{uid: numbers[0], gid: numbers[1], groups: numbers[1:]}, nil
 }
 
+// createNewDir creates a directory that belongs to the account. Its missing parents belong to root.
+func (a *account) createNewDir(dir string) error {
+	err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.Mkdir(dir, 0o750)) //nolint:gosec // the account has to enter the parents
+	if err != nil {
+		return err
+	}
+	return os.Lchown(dir, a.uid, a.gid)
+}
+
 // try runs check with the account's permissions, and returns its result. The second error means
 // that the process could not return to root.
 func (a *account) try(check func() error) (result, err error) {
@@ -105,7 +121,7 @@ func checkWritable(cfg *config.Config) error {
 		}
 	}
 	if cfg.Store.Persistence {
-		paths = append(paths, cfg.Store.DataDir)
+		paths = append(paths, fsutil.Abs(cfg.Store.DataDir))
 	}
 	for _, l := range cfg.AllListeners() {
 		if l.Socket != "" {
@@ -141,7 +157,7 @@ func canWrite(path string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot write to %s: %w", path, cmp.Or(errors.Unwrap(err), err))
+		return &fs.PathError{Op: "cannot write to", Path: path, Err: cmp.Or(errors.Unwrap(err), err)}
 	}
 	return nil
 }

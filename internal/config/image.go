@@ -34,6 +34,15 @@ func (l *loader) preferVolume(image []setting, o *Options) {
 	l.settings["dataDir"] = volume
 }
 
+// keepEarlierStore is for a mosquitto.conf that says nothing about persistence, where keys turn it
+// on. Up to version 0.8, such a broker kept its data in the default of dataDir.
+func (l *loader) keepEarlierStore(o *Options) {
+	isDefault := l.settings["dataDir"].from == MosquittoDefault
+	if isDefault && l.isSet("persistence", "store", "NAMESRV_ADDR") && o.hasStore(resolve(o.WorkDir, l.index["dataDir"].Default)) {
+		delete(l.settings, "dataDir")
+	}
+}
+
 func (o *Options) hasStore(dir string) bool { return o.HasStore != nil && o.HasStore(dir) }
 
 // splitImage separates the image's variables from the others.

@@ -5,6 +5,19 @@ import (
 	"testing"
 )
 
+// Up to version 0.8, a mosquitto.conf without lines about persistence left dataDir at its default.
+func TestEarlierStoreStaysInUse(t *testing.T) {
+	for _, set := range []string{"persistence=true", "NAMESRV_ADDR=localhost:1"} {
+		c, _ := mustLoad(t, Options{
+			Base: []Setting{{Key: "dataDir", Value: "rocketmqtt-data", From: MosquittoDefault}}, Set: []string{set},
+			HasStore: func(dir string) bool { return dir == "data" },
+		})
+		if c.Store.DataDir != "data" {
+			t.Errorf("%s: dataDir is %s", set, c.Store.DataDir)
+		}
+	}
+}
+
 func TestImageRanksBelowFiles(t *testing.T) {
 	const login = "passwordFile=/p consolePassword=a-long-password "
 	for _, tt := range []struct {

@@ -142,6 +142,7 @@ func (l *loader) applyLayers(layers [][]setting, o *Options) {
 		l.applyLayer(settings, imageLayer+layer(i))
 	}
 	l.preferVolume(layers[0], o)
+	l.keepEarlierStore(o)
 	l.apply(o)
 	if o.WorkDir != "" {
 		l.config.Store.DataDir = resolve(o.WorkDir, l.config.Store.DataDir)

@@ -167,7 +167,7 @@ func listenerAdvice() []advice {
 			and(admits("mqtt", everybody...)),
 		fix(anonymous+"listener ${ws} none0|protocol websockets", "on a line of its own instead, or use an IP address",
 			" none0", "|bind_interface ${loopback}").
-			and(admits("ws", everybody...)),
+			and(admits("ws", "anonymous", "ann", "stranger")),
 		replace(open, "enable_proxy_protocol 0", "to turn it off, remove the line", "").and(admits("mqtt", everybody...)),
 		fix("max_qos 1", "add a line such as listener 1883 localhost above it", "max_qos", anonymous+"listener ${mqtt} localhost|max_qos").
 			and(limitsQoS),
