@@ -92,17 +92,20 @@ func TestSwapImportsOnce(t *testing.T) {
 	}
 
 	log, stop := serveUntilReady(t, s.command("serve"))
-	defer stop(syscall.SIGTERM)
 	if strings.Contains(log, "mosquitto's database") || strings.Contains(log, "has changed") {
 		t.Errorf("the second start logs:\n%s", log)
 	}
 
 	// A mosquitto in another container saves its database when it stops.
-	s.save(append(s.sample, 0))
+	testutil.Must(t, os.Chtimes(s.database, time.Time{}, time.Now().Add(time.Minute)))
 	if out, _ := s.command("status").CombinedOutput(); !strings.Contains(string(out), "has changed since the store imported it") {
 		t.Errorf("status says:\n%s", out)
 	}
 	s.expect(exitOK, "has changed since the store imported it", "check")
+
+	stop(syscall.SIGTERM)
+	testutil.Must(t, os.Rename(s.dataDir(), s.dir+"/old")) // the remedy
+	s.expectImport()
 }
 
 func TestSwapWithOtherDataDir(t *testing.T) {
@@ -136,7 +139,10 @@ func TestSwapWaitsForMosquitto(t *testing.T) {
 	s.expect(exitFailed, refusal, "serve")
 	s.expect(exitFailed, refusal, "import", s.database)
 	_, port, _ := net.SplitHostPort(s.addr)
-	s.expect(exitFailed, refusal, "serve", "--set", "listener."+port+".port="+porttest.Port(t))
+	otherPort := "--set=listener." + port + ".port=" + porttest.Port(t)
+	s.expect(exitFailed, refusal, "serve", otherPort)
+	_, stop := serveUntilReady(t, s.command("serve", otherPort, "--set", "persistence=false")) // the advice
+	stop(syscall.SIGTERM)
 	testutil.Must(t, os.Remove(s.database)) // as before its first autosave
 	s.expect(exitFailed, refusal, "serve")
 	testutil.Must(t, mosquitto.Close())

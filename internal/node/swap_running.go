@@ -16,7 +16,7 @@ import (
 )
 
 const stopMosquitto = "so mosquitto seems to be running; stop it first, because its database is complete only then. " +
-	"To try this broker beside it, add --set persistence=false"
+	"To try this broker beside it on other ports, add --set persistence=false"
 
 // checkMosquittoStopped returns an error if mosquitto shows any sign of life. It neither locks its
 // database nor keeps it open, but it closes its listeners and removes its PID file only after its

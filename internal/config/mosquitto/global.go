@@ -69,7 +69,8 @@ func (t *translator) translatePersistence() {
 	if on.value != "" {
 		t.set("persistence", on.value, on.from)
 	}
-	if on.isTrue() { // otherwise, mosquitto has not kept the file up to date
+	// Otherwise, mosquitto has not kept the file up to date.
+	if on.isTrue() && !slices.ContainsFunc(t.plugins, func(p *plugin) bool { return p.head.from == on.from }) {
 		t.Database = fsutil.Abs(database)
 	}
 	if on.value == "false" && location.value == "" {
