@@ -27,6 +27,7 @@ type Config struct {
 	Rules      []Rule
 
 	Version            mqtt.Version
+	AnyVersion         bool // protocolVersion is not set, so Version is only the first offer
 	ClientID           string
 	HostID             *HostID // nil unless ClientID is a default that contains the host name
 	Username, Password string

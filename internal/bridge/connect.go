@@ -18,7 +18,7 @@ var (
 	errSilent = errors.New("the remote broker stopped responding")
 )
 
-// dial starts to connect. While there is a connection, it tries only the first address.
+// dial starts to connect. While there is a connection, it tries only to get a better one.
 func (r *relay) dial(ctx context.Context) {
 	switch {
 	case r.dialed != nil || r.successor != nil || r.draining || r.phase == consumer.Idle || r.phase == consumer.Stopped:
@@ -30,18 +30,43 @@ func (r *relay) dial(ctx context.Context) {
 			return
 		}
 	}
+
+	attempt := r.chooseAttempt()
+	dialed := make(chan dialResult, 1)
+	r.dialed, r.link.dialer.maySweep = dialed, len(r.unswept) > 0 && r.sendsQoS2()
+	r.link.workers.Go(func() {
+		c, err := attempt(ctx)
+		dialed <- dialResult{c, err}
+	})
+}
+
+// chooseAttempt returns the work of the next dial.
+func (r *relay) chooseAttempt() func(context.Context) (*remote, error) {
+	c, d, now := r.link.remote, &r.link.dialer, time.Now()
+	if c != nil && c.guessed && (!now.Before(c.recheckAt) || !r.prefersFirstAddress()) {
+		// The interval doubles, because the guess is usually right.
+		c.recheckAt = now.Add(min(now.Sub(r.link.setup.began), maxRecheckInterval))
+		return func(ctx context.Context) (*remote, error) { return d.recheck(ctx, c.address, c.terms) }
+	}
+
 	first, count := 0, len(r.config.Addresses)
-	if r.link.remote != nil {
+	if c != nil {
 		count = 1
 	} else if r.config.RoundRobin && r.Counters.Connects.Load() > 0 {
 		first = r.address + 1
 	}
-	dialed := make(chan dialResult, 1)
-	r.dialed, r.link.dialer.maySweep = dialed, len(r.unswept) > 0 && r.sendsQoS2()
-	r.link.workers.Go(func() {
-		c, err := r.link.dialer.dial(ctx, first, count)
-		dialed <- dialResult{c, err}
-	})
+	return func(ctx context.Context) (*remote, error) { return d.dial(ctx, first, count) }
+}
+
+func (r *relay) prefersFirstAddress() bool { return r.address != 0 && !r.config.RoundRobin }
+
+// planImprovement schedules a dial if the current connection may not be the best one.
+func (r *relay) planImprovement() {
+	if c := r.link.remote; r.prefersFirstAddress() {
+		r.redial.Reset(primaryInterval)
+	} else if c.guessed {
+		r.redial.Reset(max(time.Until(c.recheckAt), primaryInterval))
+	}
 }
 
 func (r *relay) finishDial(result dialResult) {
@@ -50,14 +75,14 @@ func (r *relay) finishDial(result dialResult) {
 	case result.err == nil:
 		r.successor, r.successorSince = result.remote, r.now
 	case r.link.remote != nil:
-		r.redial.Reset(primaryInterval)
+		r.planImprovement()
 	case r.phase != consumer.Idle:
 		r.provoked = false
 		r.retry(result.err, false)
 	}
 }
 
-// switchOver returns to the first address. Waiting for the messages in flight avoids duplicates.
+// switchOver moves to a better connection. Waiting for the messages in flight avoids duplicates.
 func (r *relay) switchOver() {
 	limit := r.successorSince.Add(drainTimeout)
 	if !r.drained() && r.now.Before(limit) {
@@ -83,14 +108,30 @@ func (r *relay) adopt(c *remote) {
 	r.link.remote, r.address = c, c.address
 	r.ping.Reset(c.keepAlive)
 	r.Counters.Connects.Add(1)
-	// the first address answered just after the other connection ended
+	// the better connection was accepted just after the other connection ended
 	if r.phase == consumer.Idle || r.phase == consumer.Stopped {
 		r.enter(consumer.Connecting, nil)
 	}
-	if c.address != 0 && !r.config.RoundRobin {
-		r.redial.Reset(primaryInterval)
+	r.showVersion(c)
+	r.planImprovement()
+}
+
+// showVersion reports the version of a new connection, and logs when a fallback begins or ends.
+func (r *relay) showVersion(c *remote) {
+	hadFallenBack := false
+	r.Update(func(status *consumer.Condition) {
+		hadFallenBack = status.Fallback != ""
+		status.Version, status.Fallback = versionNames[c.version], consumer.Shorten(c.fallback)
+	})
+	if c.fallback != "" && !hadFallenBack {
+		r.Log.Warn("bridge has fallen back to MQTT 3.1.1, which carries no expiry or properties", "bridge", r.config.Name,
+			"err", consumer.Shorten(c.fallback))
+	} else if c.fallback == "" && hadFallenBack {
+		r.Log.Info("bridge has returned to MQTT 5", "bridge", r.config.Name)
 	}
 }
+
+var versionNames = map[mqtt.Version]string{mqtt.V31: "3.1", mqtt.V311: "3.1.1", mqtt.V5: "5"}
 
 // lose ends a connection that has failed. byRemote means that the remote broker ended it, possibly
 // because of a message or a limit.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net"
 	"sync/atomic"
@@ -17,13 +16,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
 
-const (
-	connectTimeout = 20 * time.Second
-	// privateRetries is more than one, because a link that has just returned often fails again.
-	privateRetries = 3
-)
+const connectTimeout = 20 * time.Second
 
-var errNoConnack = errors.New("the remote broker closed the connection without a CONNACK")
+var (
+	errNoConnack    = errors.New("the remote broker closed the connection without a CONNACK")
+	errNoResponse   = errors.New("the remote broker did not respond to CONNECT")
+	errMQTT3Connack = errors.New("its answer has the format of MQTT 3")
+)
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
@@ -55,70 +54,10 @@ func (d *dialer) dial(ctx context.Context, first, count int) (*remote, error) {
 	return nil, failures
 }
 
-// negotiate connects to one address. If the broker refuses a feature, it tries again without it.
-func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
-	t, known := d.known[address]
-	if !known {
-		t = terms{version: d.config.Version, private: d.config.TryPrivate, maxQoS: 2, retain: d.config.OutgoingRetain}
-	}
-	delete(d.known, address)
-	for guessed := false; ; {
-		began := time.Now()
-		c, err := d.connect(ctx, address, t)
-		if err == nil && guessed {
-			return d.retryPrivate(ctx, c, t, time.Since(began)), nil
-		} else if err == nil {
-			d.known[address] = t
-			return c, nil
-		}
-		// If the last attempt succeeded with the same terms, a close is more likely a link failure.
-		refusal, silent := &client.Refusal{}, errors.Is(err, errNoConnack) && !known
-		errors.As(err, &refusal)
-		switch code := refusal.Code; {
-		case code == mqtt.UnsupportedProtocolVersion && t.version == mqtt.V5:
-			t.version = mqtt.V311
-		case (code == mqtt.UnsupportedProtocolVersion || silent) && t.private && t.version != mqtt.V5:
-			t.private, guessed = false, silent
-		case code == mqtt.RetainNotSupported && t.retain:
-			t.retain = false
-		case code == mqtt.QoSNotSupported && t.maxQoS > 0:
-			t.maxQoS = 0 // the will has QoS 1
-		case code == mqtt.NotAuthorized && d.config.Notifications == NotifyBoth:
-			return nil, fmt.Errorf("%w (if the credentials are right, allow the bridge's will on %s there, or set notifications=local)",
-				err, d.config.NotificationTopic)
-		default:
-			return nil, err
-		}
-	}
-}
-
-// retryPrivate returns the connection to use after one with tryPrivate was closed and plain was
-// accepted with the terms t. Some brokers refuse that way, but the link may also have returned
-// between the two attempts. Now that it works, further attempts show which it was.
-func (d *dialer) retryPrivate(ctx context.Context, plain *remote, t terms, took time.Duration) *remote {
-	// Nothing keeps plain alive in the meantime.
-	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second+privateRetries*took, plain.keepAlive))
-	defer cancel()
-	private := t
-	private.private = true
-	for range privateRetries {
-		c, err := d.connect(ctx, plain.address, private)
-		if err == nil {
-			_ = plain.nc.Close()
-			c.present = c.present && plain.present // plain may have created the session
-			d.known[c.address] = private
-			return c
-		} else if !errors.Is(err, errNoConnack) {
-			return plain
-		}
-	}
-	d.known[plain.address] = t
-	return plain
-}
-
 func (d *dialer) connect(ctx context.Context, address int, t terms) (*remote, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+	began := time.Now()
 	nc, socket, err := d.open(ctx, d.config.Addresses[address])
 	if err != nil {
 		return nil, err
@@ -128,12 +67,13 @@ func (d *dialer) connect(ctx context.Context, address int, t terms) (*remote, er
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = d.handshake(c)
 	if !stop() {
-		err = errors.New("the remote broker did not respond to CONNECT")
+		err = errNoResponse
 	}
 	if err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
+	c.connectTime = time.Since(began)
 	return c, nil
 }
 
@@ -202,24 +142,33 @@ func (d *dialer) handshake(c *remote) error {
 		f, err = readFrame(c.in, c.limit)
 	}
 	switch malformed := (*mqtt.Error)(nil); {
-	case errors.Is(err, io.EOF) || isReset(err):
+	case isClose(err):
 		return errNoConnack
 	case errors.As(err, &malformed) || (err == nil && f.Type != mqtt.CONNACK):
 		return errors.New("the server does not speak MQTT, or requires TLS or WebSocket")
 	case err != nil:
 		return err
 	}
+
+	// An MQTT 3 broker answers MQTT 5 in its own format, which has no properties.
 	version := c.version
-	if len(f.body) == 2 && f.body[1] != 0 && f.body[1] < byte(mqtt.UnspecifiedError) {
-		version = mqtt.V311 // an MQTT 3 broker refuses MQTT 5 in its own format
+	if version == mqtt.V5 && len(f.body) == 2 && f.body[1] < byte(mqtt.UnspecifiedError) {
+		version = mqtt.V311
 	}
 	var a mqtt.Connack
 	if err := a.Decode(version, f.Flags, f.body); err != nil {
 		return fmt.Errorf("decode CONNACK: %w", err)
 	}
-	if a.Code != mqtt.Success {
-		return &client.Refusal{What: "the remote broker refused the connection", Code: a.Code, Reason: a.Reason}
+	refusal := &client.Refusal{What: "the remote broker refused the connection", Code: a.Code, Reason: a.Reason}
+	switch {
+	case version != c.version && a.Code == mqtt.Success:
+		return fmt.Errorf("the remote broker accepted the connection, but %w", errMQTT3Connack)
+	case version != c.version:
+		return fmt.Errorf("%w, and %w", refusal, errMQTT3Connack)
+	case a.Code != mqtt.Success:
+		return refusal
 	}
+
 	d.adoptLimits(c, &a)
 	c.isRocketmqtt = d.config.isRocketmqtt(&a)
 	return nil
@@ -235,8 +184,7 @@ func (d *dialer) adoptLimits(c *remote, a *mqtt.Connack) {
 	if a.ReceiveMaximum == nil {
 		c.windowQoS2 = d.config.MaxInflightQoS2
 	}
-	c.maxPacket = cmp.Or(d.config.MaxPacket, mqtt.MaxLength)
-	c.maxPacket = int(min(uint32(c.maxPacket), valueOr(a.MaximumPacketSize, math.MaxUint32)))          // [MQTT-3.2.2-15]
+	c.maxPacket = int(min(mqtt.MaxLength, valueOr(a.MaximumPacketSize, math.MaxUint32)))               // [MQTT-3.2.2-15]
 	c.keepAlive = cmp.Or(time.Duration(valueOr(a.ServerKeepAlive, 0))*time.Second, d.config.KeepAlive) // [MQTT-3.1.2-21]
 	const minResponseTime = 5 * time.Second
 	c.timeout = c.keepAlive + max(c.keepAlive/2, minResponseTime)

@@ -144,6 +144,21 @@ func (r *relay) setEchoBehavior(b echoBehavior) {
 	}
 }
 
+// reviewEchoes is called for each connection. It reports whether the remote subscriptions have to
+// be renewed before a message is sent, because a change of terms has added or removed No Local.
+func (r *relay) reviewEchoes() (renew bool) {
+	c, s := r.link.remote, r.sessions.current
+	lostNoLocal := s.echoes == echoNever && !c.hasNoLocal() && !s.lacksNoLocal
+	s.lacksNoLocal = !c.hasNoLocal()
+	if lostNoLocal {
+		r.setEchoBehavior(echoUnknown)
+	}
+
+	// continueSetup is about to assume that rocketmqtt returns nothing. With other brokers, the
+	// missing echoes show that.
+	return lostNoLocal || (s.echoes == echoAlways && c.hasNoLocal() && c.isRocketmqtt)
+}
+
 // expireEchoes gives up on the echoes that are overdue.
 func (r *relay) expireEchoes() {
 	e, s := &r.echoes, r.sessions.current

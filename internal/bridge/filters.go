@@ -16,8 +16,9 @@ import (
 func (r *relay) resumeFilters() {
 	c, s, current, wanted := r.link.remote, &r.link.setup, r.sessions.current, r.in.subscriptions()
 	missing, isStale := map[string]byte{}, r.retained.isStale()
+	renews := r.reviewEchoes()
 	for filter, qos := range wanted {
-		if !r.sessions.hasFilter(filter, qos) {
+		if renews || !r.sessions.hasFilter(filter, qos) {
 			missing[filter] = max(qos, 1) // it may exist after all, and have a backlog
 		}
 		if !strings.HasPrefix(filter, "$share/") {

@@ -137,7 +137,7 @@ func (s *script) edge(settings ...string) *broker {
 }
 
 func (s *script) settings(more ...string) []string {
-	return append([]string{".address=" + s.addr, ".notifications=false", ".attemptUnsubscribe=false"}, more...)
+	return append([]string{".address=" + s.addr, ".notifications=false", ".attemptUnsubscribe=false", ".protocolVersion=3.1.1"}, more...)
 }
 
 // peer is one connection of a bridge to a script.

@@ -42,6 +42,7 @@ type imitation struct {
 	noFilters bool          // it refuses every subscription
 	forbidden string        // a filter on which it closes the connection
 	noPrivate bool          // it refuses a client that identifies itself as a bridge
+	toV5      string        // its answer to the CONNECT of MQTT 5: bytes, close or silence; empty if it accepts that
 	closes    int           // how many of the next connections end before their CONNECT arrives
 	needsUser bool
 	retained  map[string]string // by topic; if it is nil, nothing is retained
@@ -188,6 +189,15 @@ func (b *imitation) connect(nc net.Conn, flags byte, body []byte) {
 	b.attempts++
 	if b.closes > 0 || (c.Bridge && b.noPrivate) || (b.needsUser && !c.HasUsername) {
 		b.closes, _ = max(b.closes-1, 0), nc.Close()
+		return
+	}
+	if c.Version == mqtt.V5 && b.toV5 != "" {
+		if b.toV5[0] == byte(mqtt.CONNACK)<<4 {
+			_, _ = nc.Write([]byte(b.toV5))
+		}
+		if b.toV5 != "silence" {
+			_ = nc.Close()
+		}
 		return
 	}
 	if b.nc != nil { // all client IDs share one session [MQTT-3.1.4-3]

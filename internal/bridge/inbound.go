@@ -3,7 +3,6 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"maps"
 	"time"
@@ -43,7 +42,7 @@ func (r *relay) handleBatch(b batch) {
 	}
 	switch {
 	case b.err == nil || r.link.remote != c:
-	case errors.Is(b.err, io.EOF) || errors.Is(b.err, io.ErrUnexpectedEOF) || isReset(b.err) || client.IsWebSocketClose(b.err):
+	case isClose(b.err):
 		r.lose(errClosed, true)
 	default:
 		r.lose(b.err, false)

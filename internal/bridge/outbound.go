@@ -320,7 +320,7 @@ func (r *relay) prepareCopy(m *message) bool {
 	return err == nil
 }
 
-// encode appends the PUBLISH for m to the output, or drops m.
+// encode appends the PUBLISH for m to the output, or disposes of m.
 func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 	c := r.link.remote
 	if m.IsExpired(r.now) && !m.hasBegun() { // [MQTT-4.3.3-7]
@@ -342,13 +342,35 @@ func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 		m.PacketID = r.link.newRequest(requestMessage, m.topic)
 		p.PacketID = m.PacketID
 	}
-	if p.Size() > c.maxPacket { // [MQTT-3.2.2-15]
+	if size := p.Size(); size > min(c.maxPacket, cmp.Or(r.config.MaxPacket, size)) { // [MQTT-3.2.2-15]
 		r.releaseOwnID(m)
-		r.dropOutgoing(m, consumer.DropTooLarge, fmt.Sprintf("the packet exceeds the limit of %d bytes", c.maxPacket))
+		r.handleTooLarge(m, size)
 		return p, false
 	}
 	c.out = append(p.AppendHeader(c.out), m.Payload...)
 	return p, true
+}
+
+// handleTooLarge disposes of a message whose packet exceeds a limit. The remote broker may raise
+// its limit, so the message waits if it can, unless the operator has asked for the drop.
+func (r *relay) handleTooLarge(m *message, size int) {
+	if limit := r.config.MaxPacket; limit > 0 && size > limit {
+		r.dropOutgoing(m, consumer.DropTooLarge, fmt.Sprintf("the packet exceeds the limit of %d bytes", limit))
+		return
+	}
+
+	err := fmt.Errorf("the packet exceeds the remote broker's limit of %d bytes", r.link.remote.maxPacket)
+	switch a := &r.outbox.aside; {
+	case m.isDisposable():
+		r.dropOutgoing(m, consumer.DropTooLarge, err.Error())
+	case m == a.trying || a.canHold(m):
+		r.setAside(m, signalLimit, err)
+	default: // it stalls the bridge, like any failing message for which there is no room
+		r.NoteSetback(m.Topic, err)
+		r.repay(m)
+		r.outbox.putBack(m)
+		r.setbacks.pausedUntil = r.now.Add(codeRetryInterval)
+	}
 }
 
 func (r *relay) releaseOwnID(m *message) {

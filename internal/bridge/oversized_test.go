@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A remote broker that skips a message has the same effect as one that disconnects: in MQTT 3 the
-// message is set aside, and in MQTT 5 it is known to exceed the announced limit.
+// A message that is too large for the remote broker is set aside, whether that broker skips it or
+// has announced its limit.
 func TestRemoteSkipsLargeMessages(t *testing.T) {
 	t.Parallel()
 	for _, settings := range [][]string{
@@ -35,7 +37,7 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 					}
 					count += step.large
 					began := time.Now()
-					for s := edge.status(); s.SetAside+int(s.Dropped) != count; s = edge.status() {
+					for s := edge.status(); s.SetAside != count; s = edge.status() {
 						// Each attempt ends when the remote broker closes. Only the first message
 						// needs several, and none waits for hungTimeout.
 						if time.Since(began) > time.Duration(step.large+4)*7*time.Second {
@@ -50,12 +52,27 @@ func TestRemoteSkipsLargeMessages(t *testing.T) {
 
 				cloud.start()
 				time.Sleep(10 * time.Minute)
-				if s := edge.status(); s.SetAside != 0 || (s.Dropped != 0 && settings[0] != ".protocolVersion=5") {
+				if s := edge.status(); s.SetAside != 0 || s.Dropped != 0 {
 					t.Errorf("after the limit was raised: %+v", s)
 				}
 			})
 		}
 	}
+}
+
+func TestMaxPacketSizeAsksForTheDrop(t *testing.T) {
+	negotiate(t, "above a lower remote limit", func(t *testing.T, s *site) {
+		s.a.connack.MaximumPacketSize = new(uint32(1000))
+		s.start("topics=t out 2", "maxPacketSize=2000")
+		s.expectVersion(mqtt.V5)
+		s.publish("t", 2, strings.Repeat("x", 1500), strings.Repeat("x", 2500), "small")
+		s.publish("t", 0, strings.Repeat("x", 1500)) // it cannot wait
+		time.Sleep(10 * time.Minute)
+		s.expectReceived(s.a, "small")
+		if got := s.status(); got.SetAside != 1 || got.Dropped[consumer.DropTooLarge] != 2 || got.Connects != 1 {
+			t.Errorf("got %+v", got)
+		}
+	})
 }
 
 func (b *broker) status() *admin.Bridge {

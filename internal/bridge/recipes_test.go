@@ -40,7 +40,7 @@ func TestRecipes(t *testing.T) {
 			b.decide = closeIf(func(p *mqtt.Publish) bool { return p.Retain || p.QoS == 2 }, perSecond(1000, refuse))
 		},
 	} {
-		simulate(t, name, func(t *testing.T, s *site) {
+		negotiate(t, name, func(t *testing.T, s *site) {
 			var settings []string
 			for _, m := range regexp.MustCompile(`(?m)^bridge\.`+name+`\.(.*)$`).FindAllStringSubmatch(string(page), -1) {
 				if !strings.HasPrefix(m[1], "address=") && !strings.Contains(m[1], "File=") {
@@ -54,12 +54,12 @@ func TestRecipes(t *testing.T) {
 			s.retain("data/t", 2, "0")
 			s.publish("data/t", 2, numbers(1, 500)...)
 			s.publish("data/t", 1, "large"+strings.Repeat(" ", 600<<10))
-			s.within(10*time.Second, "the backlog is forwarded", func() bool { return s.status().Lag == 0 })
+			s.within(10*time.Second, "the backlog is forwarded", func() bool { return s.status().Lag == int64(s.status().SetAside) })
 			time.Sleep(5 * time.Second)
 			s.a.do(func() { s.a.send(message("sites/7/data/t", "0", 1, 1)) })
 			time.Sleep(time.Second)
 			status := s.status()
-			got := int64(len(s.a.received())) + status.Dropped[consumer.DropTooLarge]
+			got := int64(len(s.a.received())) + status.Dropped[consumer.DropTooLarge] + int64(status.SetAside)
 			if got < 501 || status.Connects != 1 || status.Received != 1 {
 				t.Errorf("%d messages were forwarded; %+v", got, status)
 			}

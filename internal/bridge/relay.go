@@ -55,7 +55,8 @@ type relay struct {
 	retained *retainedSync
 
 	link link
-	// a connection to the first address, which replaces link.remote once nothing is in flight
+	// a connection to the first address or with better terms, which replaces link.remote once
+	// nothing is in flight
 	successor      *remote
 	successorSince time.Time
 	address        int            // the address of the current or last connection

@@ -3,11 +3,13 @@ package bridge
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
@@ -35,6 +37,9 @@ type terms struct {
 	private bool // the bridge identifies itself as a bridge in MQTT 3
 	maxQoS  byte
 	retain  bool
+
+	guessed  bool   // the broker has not clearly refused the better terms; see negotiate.go
+	fallback string // why MQTT 5 has failed, if it was tried
 }
 
 // hasNoLocal reports whether the remote broker withholds the bridge's own messages.
@@ -46,8 +51,9 @@ type remote struct {
 	address            int // index in Config.Addresses
 	present            bool
 	window, windowQoS2 int
-	maxPacket          int
+	maxPacket          int // that the remote broker accepts
 	keepAlive          time.Duration
+	connectTime        time.Duration // from the dial to the CONNACK
 	timeout            time.Duration // how long the remote broker may be silent on an idle link
 
 	nc      net.Conn
@@ -62,6 +68,7 @@ type remote struct {
 	// Only the relay's goroutine uses the remaining fields.
 	out, spare []byte
 	liveness   liveness
+	recheckAt  time.Time // when to repeat the better offers, if the terms are a guess
 
 	// These are offsets in the output.
 	flushed      int64                   // the start of out
@@ -166,6 +173,11 @@ func readFrame(in *bufio.Reader, limit int) (f frame, err error) {
 		_, err = in.Discard(f.Length - keep)
 	}
 	return f, err
+}
+
+// isClose reports whether the error of a read means that the other side has ended the connection.
+func isClose(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || isReset(err) || client.IsWebSocketClose(err)
 }
 
 // writeLoop writes the relay's buffers, and closes the connection at the end. After an error it

@@ -38,6 +38,8 @@ type remoteSession struct {
 	incoming map[uint16]unreleased
 	filters  map[string]byte // the subscriptions that were requested, with their QoS
 	echoes   echoBehavior
+	// the last connection had no No Local; this is not stored
+	lacksNoLocal bool
 }
 
 func newRemoteSession(address string, group int) *remoteSession {

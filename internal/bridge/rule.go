@@ -43,7 +43,7 @@ func ParseRules(s string) (rules []Rule, err error) {
 }
 
 func parseRule(fields []string) (Rule, error) {
-	f := [...]string{"", "out", "0", "", ""}
+	f := [...]string{"", "out", "1", "", ""}
 	for i, s := range fields {
 		if i > 0 && s[0] == '#' { // a comment
 			break

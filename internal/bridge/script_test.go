@@ -15,7 +15,7 @@ func TestRemoteLimits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScript(t)
-		edge := s.edge(".topics=t both 2", ".protocolVersion=5")
+		edge := s.edge(".topics=t both 2", ".protocolVersion=5", ".maxPacketSize=100")
 		p := s.accept(&mqtt.Connack{
 			ReceiveMaximum: new(uint16(1)), MaximumQoS: new(byte(1)), MaximumPacketSize: new(uint32(100)), RetainAvailable: new(false),
 		})

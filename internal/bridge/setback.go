@@ -89,7 +89,7 @@ func (s *setbacks) noteAccepted(maxInflight int) {
 
 // isPermanent reports whether a reason code refuses the message itself.
 func isPermanent(code mqtt.ReasonCode) bool {
-	return code == mqtt.TopicNameInvalid || code == mqtt.PayloadFormatInvalid || code == mqtt.PacketTooLarge
+	return code == mqtt.TopicNameInvalid || code == mqtt.PayloadFormatInvalid
 }
 
 // handleRefusal handles an acknowledgment with an error. m is no longer in flight. The exchange is

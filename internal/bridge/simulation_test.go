@@ -36,6 +36,7 @@ type site struct {
 	logBytes     int64        // the limit on the size of the log, or 0
 	memory       int64        // session.Limits.ConsumerBytes
 	restored     bool         // the next start is the first after a restore
+	negotiates   bool         // the bridge up has no protocolVersion, instead of 3.1.1
 	unreadable   atomic.Bool  // reading the log fails
 	failingTopic atomic.Value // a string; Get fails for the messages of this topic
 	sessions     *session.Manager
@@ -87,6 +88,9 @@ func simulate(t *testing.T, name string, test func(*testing.T, *site)) {
 // configure returns the bridges. A setting without a dot in its key belongs to the bridge up.
 func (s *site) configure(settings ...string) []consumer.Spec {
 	set := []string{"bridge.up.address=a", "bridge.up.clientId=edge"}
+	if !s.negotiates {
+		set = append(set, "bridge.up.protocolVersion=3.1.1")
+	}
 	for _, one := range settings {
 		if !strings.HasPrefix(one, "bridge.") {
 			one = "bridge.up." + one

@@ -40,8 +40,8 @@ func TestSharedValues(t *testing.T) {
 		{"tagRules=a/# tag=x;a/b tag=y", "tagRules=a/b tag=y;a/# tag=x", "tagRules"},
 		{"httpAclUrl=http://one/acl", "httpAclUrl=http://two/acl", ""},
 		{"httpAclUrl=http://one/acl", "", "httpAclUrl"},
-		{"bridge.b.topics=a/#;b in 1|bridge.b.address=x,y", "bridge.b.topics=a/# out 0; b  IN 1|bridge.b.address=mqtt://y:1883,X", ""},
-		{"bridge.b.topics=a/#;# out 0 a/ x/", "bridge.b.topics=# out 0 a/ x/;a/#", "bridge.b.topics"},
+		{"bridge.b.topics=a/#;b in 1|bridge.b.address=x,y", "bridge.b.topics=a/# out 1; b  IN 1|bridge.b.address=mqtt://y:1883,X", ""},
+		{"bridge.b.topics=a/#;# out 0 a/ x/", "bridge.b.topics=# out 0 a/ x/;a/#", "bridge.b.topics@0.9"},
 		{"bridge.b.address=other|webhook.w.batchSize=2", "", "bridge.b.address webhook.w.batchSize"},
 		{"webhook.w.topics=a;b", "webhook.w.topics=b,a|webhook.w.url=https://app/in", "webhook.w.url"},
 	} {

@@ -46,8 +46,8 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 				"or certFile is set. See docs/guides/bridges.md.", secretURL, mustAgreeAs(bridgeHosts)),
 		field(s, "topics", "", bridgeRules(), func(b *Bridge) *string { return &b.topics },
 			"The topics to forward, as rules in mosquitto's format, separated by semicolons: "+
-				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage.",
-			mustAgreeAs(parsedBridgeRules)),
+				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. The default QoS is 1.",
+			mustAgreeAs(parsedBridgeRules), defaultChangedIn("0.9")),
 		field(s, "roundRobin", "false", bools(), func(b *Bridge) *bool { return &b.RoundRobin },
 			"Whether all addresses are equal. Otherwise the bridge returns to the first address as soon as it is reachable.", mustAgree),
 		field(s, "bindAddress", "", texts(), func(b *Bridge) *string { return &b.BindAddr },
@@ -55,7 +55,7 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 		field(s, "outgoingRetain", "true", bools(), func(b *Bridge) *bool { return &b.OutgoingRetain },
 			"Whether outgoing messages keep their RETAIN flag. Turn it off for an MQTT 3 broker without retained messages.", mustAgree),
 		field(s, "maxPacketSize", "0", sizeInts(0, 256<<20), func(b *Bridge) *int { return &b.MaxPacket },
-			"Larger outgoing packets are dropped and counted. 0 means that only the limit of an MQTT 5 broker applies.", mustAgree),
+			"Larger outgoing packets are dropped and counted. With 0, those that the remote broker refuses are set aside.", mustAgree),
 		field(s, "maxInflight", "100", ints(1, 4096), func(b *Bridge) *int { return &b.MaxInflight },
 			"Maximum number of unacknowledged messages in each direction. An MQTT 5 broker may lower it. Unless this is set or the "+
 				"remote broker announces a limit, at most 19 outgoing messages have QoS 2, because mosquitto discards more.", mustAgree),
@@ -77,9 +77,9 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 		"3.1": mqtt.V31, "3.1.1": mqtt.V311, "5": mqtt.V5, "5.0": mqtt.V5, "mqttv31": mqtt.V31, "mqttv311": mqtt.V311, "mqttv50": mqtt.V5,
 	}, "3.1", "3.1.1", "5")
 	return []Key{
-		field(s, "protocolVersion", "3.1.1", versions, func(b *Bridge) *mqtt.Version { return &b.Version },
-			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it.",
-			mustAgree),
+		field(s, "protocolVersion", "", versions, func(b *Bridge) *mqtt.Version { return &b.Version },
+			"MQTT version of the connection. Only MQTT 5 forwards expiry and properties. Default: 5, or 3.1.1 if that fails.",
+			mustAgree, defaultChangedIn("0.9")),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
 			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster. In a container, "+
 				"the bridge keeps its default when the host name changes.", mustAgree),
@@ -266,6 +266,9 @@ func (l *loader) fillBridgeClientID(b *Bridge, prefix string) {
 }
 
 func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
+	if !l.isSet(prefix + "protocolVersion") {
+		b.Version, b.AnyVersion = mqtt.V5, true
+	}
 	if !l.isSet(prefix + "localCleanSession") {
 		b.LocalCleanSession = b.CleanSession
 	}
@@ -304,7 +307,7 @@ func (l *loader) checkBridge(b *Bridge, prefix string) {
 	if b.ReconnectMin > b.ReconnectMax {
 		l.fail("%s must not exceed %s", l.withSource(prefix+"reconnectMin"), l.withSource(prefix+"reconnectMax"))
 	}
-	if b.Password != "" && b.Username == "" && b.Version != mqtt.V5 { // [MQTT-3.1.2-22 in 3.1.1]
+	if b.Password != "" && b.Username == "" && (b.Version != mqtt.V5 || b.AnyVersion) { // [MQTT-3.1.2-22 in 3.1.1]
 		l.fail("%s requires %susername", l.withSource(prefix+"password"), prefix)
 	}
 	if b.BindAddr != "" && !isAddress(b.BindAddr) {

@@ -17,7 +17,7 @@ func TestExclusions(t *testing.T) {
 		bridge + "home/# out 1; ^home/private":              covered,
 		bridge + "home/# out 1; home/(?!private)":           covered,
 		bridge + "# in 2 home/ site/; !home/a/private":      "such as 'a/NAME/# in 2 home/ site/'",
-		bridge + "!home/private # both 1":                   "replace it with a list of the wanted topics, such as 'home/NAME/# out 0'",
+		bridge + "!home/private # both 1":                   "replace it with a list of the wanted topics, such as 'home/NAME/# out 1'",
 		bridge + "home/# both 1 !home/private":              "such as 'home/NAME/# both 1'",
 		bridge + "home/# both 1 except home/private":        "such as 'home/NAME/# both 1'",
 		webhook + "home/#;!home/private":                    "'home/#' still forwards the topic",

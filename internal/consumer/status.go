@@ -58,6 +58,8 @@ type Status struct {
 	Since          time.Time // when State last changed
 	Address        string    // the address of the current or last connection
 	Err            string    // why the bridge is disconnected or stopped
+	Version        string    // the MQTT version of the current or last connection
+	Fallback       string    // why that connection does not use MQTT 5, if it was tried
 	Response       string    // the Failure.Response that belongs to Err
 
 	// Lag is the number of messages in memory, plus the records in the log that the session has
@@ -107,6 +109,8 @@ type Monitor struct {
 // Condition is the part of the status that Monitor.mu guards. A bridge sets the exported fields.
 type Condition struct {
 	ClientID    string // Description.ClientID, unless the bridge has kept an earlier one
+	Version     string
+	Fallback    string
 	Stalled     bool
 	Rate        int
 	SetAside    int
@@ -226,7 +230,7 @@ func (m *Monitor) status() Status {
 	n := m.Counters
 	s := Status{
 		Name: m.about.Name, ClientID: c.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
-		Topics: m.about.Topics, Webhook: m.about.kind() == store.KindWebhook,
+		Topics: m.about.Topics, Webhook: m.about.kind() == store.KindWebhook, Version: c.Version, Fallback: c.Fallback,
 		Lag: m.Lag(), Lagging: c.lagging, Rate: c.Rate, SetAside: c.SetAside, OldestAside: c.OldestAside,
 		Connects: n.Connects.Load(), Sent: n.Sent.Load(), Received: n.Received.Load(), Echoes: n.Echoes.Load(),
 	}

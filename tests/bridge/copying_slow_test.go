@@ -49,7 +49,7 @@ func TestCopiesKeepQoSAndProperties(t *testing.T) {
 	c.awaitBridges("dropping", func(b admin.Bridge) bool { return b.Dropped == 1 })
 
 	// MQTT 3 has no properties.
-	c.set(append(c.settings("copy"), "bridge.copy.protocolVersion")...)
+	c.set(append(c.settings("copy"), "bridge.copy.protocolVersion=3.1.1")...)
 	c.reload()
 	if p := copies.ReceiveMessage(target+"t", "kept", 1); len(p.Forward) > 0 || p.HasMessageExpiry {
 		t.Errorf("the copy is %+v", p)

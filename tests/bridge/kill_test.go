@@ -99,7 +99,7 @@ func TestKillsWithRocketmqtt(t *testing.T) {
 
 func TestKillsWithNATS(t *testing.T) {
 	remote := startNATS(t)
-	l := startLink(t, remote.addr, "protocolVersion=5")
+	l := startLink(t, remote.addr)
 	// After a connection loss, NATS resends unacknowledged messages only when ack_wait has passed,
 	// and sends newer ones first. A subscriber that stays offline shows the order that NATS stored.
 	l.here.unordered, l.there.unordered = "here/in", "*"

@@ -72,7 +72,8 @@ func TestRetainedInEveryCombination(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for i, qos := range [][2]byte{{0, 1}, {1, 0}, {1, 1}, {2, 2}} {
 				for j, settings := range []string{
-					"", "protocolVersion=5", "cleanSession=true", "cleanSession=true localCleanSession=false", "protocolVersion=3.1",
+					"protocolVersion=3.1.1", "", "cleanSession=true", "cleanSession=true localCleanSession=false protocolVersion=3.1.1",
+					"protocolVersion=3.1",
 				} {
 					outage{qos[0], qos[1], settings, (i+j)%2 == 0, 0}.run(t, start, name == "mosquitto")
 					outage{qos[0], qos[1], settings, (i+j)%2 == 1, 20}.run(t, start, name == "mosquitto")

@@ -131,8 +131,8 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string, mayRepubl
 
 func TestRetainedWithMosquitto(t *testing.T) {
 	t.Parallel()
-	outage{2, 2, "protocolVersion=5", true, 0}.run(t, startMosquitto, true)
-	outage{0, 0, "", true, 0}.run(t, startMosquitto, true)
+	outage{2, 2, "", true, 0}.run(t, startMosquitto, true)
+	outage{0, 0, "protocolVersion=3.1.1", true, 0}.run(t, startMosquitto, true)
 	outage{1, 1, "cleanSession=true", false, 0}.run(t, startMosquitto, true)
 }
 

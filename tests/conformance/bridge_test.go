@@ -19,7 +19,7 @@ func bridgeIsClient(r *run) {
 	in, out := r.topic+"/in", r.topic+"/out"
 	node := r.open.StartSibling(r, "bridge.b.address="+l.Addr().String(), "bridge.b.clientId=bridge", "bridge.b.tryPrivate=false",
 		"bridge.b.notifications=false", "bridge.b.attemptUnsubscribe=false", "bridge.b.topics="+in+" in 2; "+out+" out 2",
-		"bridge.b.reconnectMin=1s")
+		"bridge.b.reconnectMin=1s", "bridge.b.protocolVersion=3.1.1")
 	local := r.dialTo(node)
 	local.Handshake(r.hello("local"))
 	local.Subscribe(in, 2)

@@ -212,7 +212,11 @@ func (g *generator) declareBroker() {
 		world = append(world, "remotes="+g.pick(1, 2),
 			g.with("slow", 100, "rate=", "10KB", "100KB"), g.with("slow", 60, "buffer=", "8KB", "128KB"))
 		g.add("remote", g.with("large", 50, "maxPacketSizeInByte=128KB"))
-		g.add("bridge", g.maybe(60, "protocolVersion=5"), g.with("limits", 30, "maxInflight=2"),
+		version := "protocolVersion=3.1.1"
+		if g.chance(60) {
+			version = "" // MQTT 5, with its fallback
+		}
+		g.add("bridge", version, g.with("limits", 30, "maxInflight=2"),
 			g.maybe(25, "cleanSession=true localCleanSession=false"),
 			g.maybe(30, "notifications=local"), g.maybe(20, "notificationTopic="+bridgeStateTopic))
 	}

@@ -90,7 +90,7 @@ func (o *oracle) mayBeHalfStored(last []*message, there string) bool {
 // mayOutliveOriginal reports whether a value has expired only where it was published. MQTT 3 does
 // not carry the expiry interval.
 func (o *oracle) mayOutliveOriginal(last []*message, here, there string) bool {
-	return !o.bridge.has("protocolVersion=5") && slices.ContainsFunc(last, func(m *message) bool {
+	return o.bridge.has("protocolVersion=3.1.1") && slices.ContainsFunc(last, func(m *message) bool {
 		original, copied := here, there
 		if m.from.site != o.sites[0] {
 			original, copied = there, here

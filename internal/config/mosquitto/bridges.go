@@ -137,7 +137,7 @@ func (t *translator) topicRule(e entry) (string, error) {
 			pattern, rest = value[1:1+end], value[2+end:]
 		}
 	}
-	fields := []string{cmp.Or(pattern, empty), "out", "0", empty, empty}
+	fields := []string{cmp.Or(pattern, empty), "out", "1", empty, empty}
 	copy(fields[1:], words(rest))
 	t.reportExtraWords(e.with("pattern "+rest), len(fields))
 	fields[1] = strings.ToLower(fields[1])

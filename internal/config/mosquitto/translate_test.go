@@ -146,7 +146,7 @@ func TestTranslation(t *testing.T) {
 		{bridged + "bridge_cafile /a|bridge_tls_version tlsv1.1", "B.tlsVersion=1.2", "raised to tlsv1.2"},
 		{"plugin_load p /lib/mosquitto_password_file.so|plugin_opt_password_file /p|listener 1883|plugin_use p", "L.passwordFile=/p", ""},
 		{open + "global_plugin /lib/mosquitto_acl_file.so|plugin_opt_acl_file /a", "aclFile=/a", ""},
-		{bridged, "B.topics=# out 0|B.address=host|B.clientId=" + host + ".b", ""},
+		{bridged, "B.topics=# out 1|B.address=host|B.clientId=" + host + ".b", ""},
 		{
 			remote + `topic "" IN 2 a/ b # c|topic "a b" both 1 # c|topic a;b out 0 "" c/`,
 			`B.topics="" in 2 a/ b; "a b" both 1; "a;b" out 0 "" c/`, "",

@@ -28,6 +28,9 @@ type Bridge struct {
 	Received int64     `json:"received" doc:"Messages forwarded from the remote broker."`
 	Dropped  int64     `json:"dropped" doc:"Messages that were not forwarded. The metrics give the reasons."`
 
+	ProtocolVersion string `json:"protocolVersion,omitempty" doc:"The MQTT version of the current or last connection: 3.1, 3.1.1 or 5."`
+	Fallback        string `json:"fallback,omitempty" doc:"Why MQTT 5 has failed, if the bridge has fallen back to 3.1.1."`
+
 	Rate           int               `json:"rate,omitempty" doc:"The outgoing messages per second to which the bridge limits itself."`
 	SetAside       int               `json:"setAside" doc:"Messages that keep failing. They are kept and retried slowly."`
 	OldestSetAside []SetAsideMessage `json:"oldestSetAside,omitempty" doc:"Up to 20 of those messages."`

@@ -91,6 +91,7 @@ func bridgeSection(b *admin.Bridge, isOperator bool) node {
 			when(b.NodeID != "", fact("Node", admin.NodeRef{ID: b.NodeID, Name: b.NodeName}.Label())),
 			when(b.Address != "", fact(either(b.Webhook, "URL", "Remote broker"), b.Address)),
 			when(!b.Webhook, fact("Remote client ID", attr("class", "name"), b.ClientID)),
+			when(b.ProtocolVersion != "", fact("MQTT version", b.ProtocolVersion, when(b.Fallback != "", " (MQTT 5 failed: ", b.Fallback, ")"))),
 			el("div", el("dt", "Topic rules"), each(b.Topics, func(rule *string) node { return el("dd.name", *rule) })),
 			when(!b.IsStandby(), fact("Lag", either(b.Lag != 0, count(b.Lag), "none"))),
 			fact("Messages", count(b.Sent), " out", when(!b.Webhook, ", ", count(b.Received), " in")),

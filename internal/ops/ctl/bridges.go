@@ -30,8 +30,9 @@ func (c *bridgesList) Execute(ctx context.Context, e *Env) error {
 			problem += when(problem != "", "; ") +
 				fmt.Sprintf("%s set aside, the first on %q: %s", termtext.Plural(b.SetAside, "message"), m.Topic, m.Reason)
 		}
+		state := b.State + when(b.Lagging, ",lagging") + when(b.Rate > 0, ",throttled") + when(b.Fallback != "", ",mqtt-3.1.1")
 		return []string{
-			b.Name, b.State + when(b.Lagging, ",lagging") + when(b.Rate > 0, ",throttled"), age(&b.Since), b.Address,
+			b.Name, state, age(&b.Since), b.Address,
 			number(b.Lag), number(b.Sent), number(b.Received), number(b.Dropped), problem,
 		}
 	}, "No bridges are configured."}
