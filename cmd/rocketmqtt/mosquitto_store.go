@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// A mosquitto.conf gets a store even if it does not ask for one, so nobody may have prepared a place
-// for it. This file handles that, and gives the remedies in the syntax of such a file.
+// A mosquitto.conf gets a store even if it does not ask for one, so nobody may have prepared a
+// place for it. This file handles that, and gives the remedies as lines of such a file.
 
 // needsUnaskedStore reports whether the broker is about to create a store for a mosquitto.conf that
 // has no line persistence true.
@@ -53,7 +53,7 @@ func (l *loaded) adviseOnLocation(err error) error {
 	return fmt.Errorf("%w; to store sessions and messages elsewhere, %s", err, l.storeRemedy())
 }
 
-// obeysLocation is false if a flag, a variable or a used volume would override persistence_location.
+// obeysLocation is false if a flag, a variable or a used volume overrides persistence_location.
 func obeysLocation(o config.Options) bool {
 	location := fsutil.Abs("location")
 	o.Base = []config.Setting{{Key: "dataDir", Value: location}}

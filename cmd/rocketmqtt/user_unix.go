@@ -46,10 +46,11 @@ func dropRoot(cfg *config.Config, createsDataDir bool, load func() error) (warni
 		return "", nil
 	}
 	if unusable == nil {
-		isCreated := createsDataDir && to.createNewDir(cfg.Store.DataDir) == nil // the trial reports a failure
+		// The trial reports a directory that cannot be created.
+		isCreated := createsDataDir && to.createNewDir(cfg.Store.DataDir) == nil
 		unusable, err = to.try(func() error { return cmp.Or(checkWritable(cfg), checkPorts(cfg), load()) })
 		if unusable != nil && isCreated {
-			_ = os.Remove(cfg.Store.DataDir) // root must not keep its files in another user's directory
+			_ = os.Remove(cfg.Store.DataDir) // root must not work in another user's directory
 		}
 		if err != nil {
 			return "", fmt.Errorf("runAsUser: stop acting as %s: %w", name, err)

@@ -61,7 +61,7 @@ func (t *translator) translatePersistence() {
 	if name := filepath.Base(database); name != defaultFile {
 		dir += "-" + name
 	}
-	// If no line names a place, the path stays relative, so that a container's volume can replace it.
+	// If no line names a place, the path stays relative, so that the image's volume replaces it.
 	if location.value != "" || filepath.Dir(database) != "." {
 		dir = fsutil.Abs(dir)
 	}
@@ -77,9 +77,14 @@ func (t *translator) translatePersistence() {
 		t.bypass(file, "%s stores nothing; to keep sessions and messages, remove that line", on.mention())
 		return
 	}
+
+	from := cmp.Or(location.from, file.from, on.from, fromDefault)
+	if from == fromDefault && len(t.errs) > 0 { // a faulty line may be about persistence
+		return
+	}
 	t.use(file)
 	t.DataDir = dir
-	t.set("dataDir", dir, cmp.Or(location.from, file.from, on.from, fromDefault))
+	t.set("dataDir", dir, from)
 }
 
 func (t *translator) translateLogDestinations() {

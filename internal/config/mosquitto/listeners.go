@@ -214,8 +214,8 @@ func (t *translator) translateAddress(prefix string, l *block) {
 	}
 }
 
-// recognizeInterface turns the address of a WebSocket listener into a bind_interface line if it names
-// an interface, which is how mosquitto 2.0 reads it. In mosquitto 2.1, it can be a host name.
+// recognizeInterface turns the address of a WebSocket listener into a bind_interface line if it
+// names an interface, which is how mosquitto 2.0 reads it. In mosquitto 2.1, it can be a host name.
 func (t *translator) recognizeInterface(l *block) {
 	host := l.get("bind_address")
 	if l.get("protocol").value != "websockets" || host.value == "" || l.has("bind_interface") {
