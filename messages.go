@@ -44,8 +44,9 @@ var durableNames = regexp.MustCompile(`^[A-Za-z0-9._-]{0,128}$`)
 //
 // handle gets one message at a time, which it may keep, and acknowledges it by returning nil. After
 // an error or a panic, it gets the same message again, with increasing delays. Meanwhile, QoS 1 and
-// 2 messages wait in the log, and QoS 0 messages are dropped once a buffer is full. Delivery is at
-// least once, also at QoS 2. When its context ends, handle has one second to return.
+// 2 messages wait in the log, and QoS 0 messages are dropped once a buffer is full, unless a
+// named subscription gets them through queueQos0. Delivery is at least once, also at QoS 2. When
+// its context ends, handle has one second to return.
 // [PublisherFromContext] tells it who published the message.
 //
 // If durable is not empty, the broker keeps the subscription under that name for maxSessionExpiry,

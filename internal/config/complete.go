@@ -22,6 +22,7 @@ func (l *loader) complete(confDir string) {
 		l.checkMethods()
 	}
 	l.checkListeners()
+	l.completeQueueQos0()
 	l.completeOrigins()
 	l.completePorts()
 	l.checkPorts()

@@ -151,6 +151,8 @@ type Sessions struct {
 	MaxSubscriptions int
 	MaxPersistent    int // maximum number of persistent sessions across all clients
 
+	QueueQoS0 []string // topic filters
+
 	ClientIDPrefix string // text that every client ID must begin with
 	MaxPayload     int    // 0 means no limit
 

@@ -198,8 +198,9 @@ func quotaKeys() []Key {
 			func(c *Config) *time.Duration { return &c.Quotas.FlappingBanTime },
 			"How long an automatic ban lasts."),
 		key(ConnectConf, "maxQueuedMessages", "0", ints(0, 1_000_000_000), func(c *Config) *int { return &c.Quotas.QueuedMessages },
-			"Maximum number of QoS 1 and 2 messages queued for an offline session, like mosquitto's max_queued_messages. "+
+			"Maximum number of messages queued for an offline session, like mosquitto's max_queued_messages. "+
 				"The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
+		queueQos0Key(),
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
 			"Maximum number of CONNECT packets that are processed concurrently. "+
 				"Only those with a persistent session or a will count. Up to 32 times as many can wait, within connectTimeout. "+

@@ -33,7 +33,7 @@ var subjects = []subject{
 	{"HTTP hooks", "See [HTTP hooks](../guides/hooks.md).", "http*"},
 	{
 		"Sessions and delivery", "See [Devices that reconnect and sleep](../guides/devices.md).",
-		"maxSessionExpiry maxMessageExpiry maxQueuedMessages maxKeepAlive maxInflight* serverReceiveMaximum topicAliasMaximum",
+		"maxSessionExpiry maxMessageExpiry maxQueuedMessages queueQos0 maxKeepAlive maxInflight* serverReceiveMaximum topicAliasMaximum",
 	},
 	{
 		"Retained messages and wills", "See [how to disable them](../rocketmq/cluster.md#without-the-meta-module).",

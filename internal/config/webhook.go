@@ -38,7 +38,7 @@ func webhookFields(s instance[Webhook]) []Key {
 			"URL to which the webhook NAME posts its messages. See docs/guides/webhooks.md.", secretURL, reloadable,
 			mustAgreeAs(redact.Origin)),
 		field(s, "topics", "", filters, func(w *Webhook) *[]string { return &w.Filters },
-			"The topics to post. Only QoS 1 and 2 messages survive an outage.", reloadable, mustAgreeAs(unordered(";"))),
+			"The topics to post. QoS 0 messages survive an outage only with queueQos0.", reloadable, mustAgreeAs(unordered(";"))),
 		field(s, "secret", "", texts(), func(w *Webhook) *string { return &w.secret },
 			"Standard Webhooks secret that signs each request: whsec_ followed by at least 24 random bytes in base64. "+
 				"To replace it, list both secrets for a while, separated by a comma.", secret, reloadable),

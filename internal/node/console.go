@@ -108,6 +108,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.checkAccepting, Bans: n.bans, Log: n.log,
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf, RankOf: n.rankOf,
+		Queued: store.NewQueuedTopics(n.cfg.Sessions.QueueQoS0),
 	}
 	o.LogLevel, o.Listeners = n.control.logLevel, n.describeListeners()
 	o.Endpoints = func() []admin.Endpoint { return n.describeEndpoints(o.Listeners) }

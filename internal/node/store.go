@@ -230,6 +230,7 @@ func localOptions(n *Node) local.Options {
 		DiskReserve:    max(c.Store.DiskReserve, 0),
 		MaxIndexBytes:  maxIndexBytes(c),
 		LendBytes:      store.MaxLentPayload,
+		Queued:         store.NewQueuedTopics(c.Sessions.QueueQoS0),
 
 		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
 		SurveyBytes: budget.Survey,
@@ -287,6 +288,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 		Retained: retained,
 		TagRules: c.RocketMQ.TagRules,
 		Apsara:   c.RocketMQ.Apsara,
+		Queued:   store.NewQueuedTopics(c.Sessions.QueueQoS0),
 		Group:    c.RocketMQ.Group,
 		Memory:   c.MemoryBudget(),
 

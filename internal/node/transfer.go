@@ -40,7 +40,9 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored
 		o.Imported, o.AcceptsUsers = n.finishImport, n.acceptsUsers
 	} else {
-		o.Stored = session.StoredWithoutNode(n.loadPermissions())
+		rules := n.loadPermissions()
+		rules.Store = n.store
+		o.Stored = session.StoredWithoutNode(rules)
 		o.Stopped = n.rocketmq == nil || len(n.rocketmq.SessionLog().Nodes()) == 0
 	}
 	if n.rocketmq == nil {

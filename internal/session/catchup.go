@@ -180,7 +180,7 @@ func (b *backlog) planPageLocked() (plan pagePlan, again bool) {
 func (b *backlog) queryLocked() (*store.Query, *subIndex) {
 	if index := b.out.subs.indexLocked(b.id); b.queryOf != index {
 		b.dropQueryLocked()
-		b.query = &store.Query{Filters: index.filters(), Match: index.matches, Ready: b.storeIsReady}
+		b.query = &store.Query{Filters: index.filters(b.out.subs.queuing), Match: index.matches, Ready: b.storeIsReady}
 		b.queryOf = index
 	}
 	return b.query, b.queryOf
@@ -280,6 +280,11 @@ func (b *backlog) prepareDeliveryLocked(rec *store.Record, read readState) bool 
 	if !b.out.hasRoomLocked() || read == readPending {
 		return false
 	}
+	if rec.Queued && b.out.followsUnsentLocked(rec) {
+		if d, _ := b.out.mergeMatchingLocked(rec); d.queued && d.qos == 0 {
+			return false
+		}
+	}
 	return b.out.holdPayloadLocked(rec, false)
 }
 
@@ -288,12 +293,12 @@ func (b *backlog) prepareDeliveryLocked(rec *store.Record, read readState) bool 
 func (b *backlog) deliverMissedLocked(rec *store.Record, read readState) {
 	d, result := b.out.mergeMatchingLocked(rec)
 	sent2 := b.out.qos2.resumedLocked()
-	isPending := result != unwanted && waitsInLog(rec.Position, d.qos, sent2)
+	isPending := result != unwanted && d.waitsInLog(rec, sent2, b.out.early.p)
 
 	// If a QoS 1 or 2 subscription may not read the message but a QoS 0 subscription may, the
 	// result is a QoS 0 delivery, which catch-up skips. If the client was offline, live delivery
 	// has neither sent nor counted the message, so it has to be counted here.
-	deniedBehindQoS0 := d.qos == 0 && waitsInLog(rec.Position, d.forbiddenQoS, sent2)
+	deniedBehindQoS0 := d.qos == 0 && !d.queued && waitsInLog(rec.Position, d.forbiddenQoS, sent2)
 	wasOffline := rec.Order.Time <= b.opened
 
 	switch {

@@ -149,7 +149,7 @@ func (c *Client) lastChange(willAt int64, inGrace bool) *store.Change {
 		ch.Kind = store.Detach
 		ch.Expiry = c.expiry
 		ch.WillAt, ch.Stops = willAt, inGrace
-		ch.SentUpTo = c.out.resend.sentUpToLocked(ch.Cursor)
+		ch.SentUpTo, ch.SentEarly = c.out.resend.sentUpToLocked(ch.Cursor), c.out.early.p.Positions(ch.Cursor)
 		ch.ExpiresAt = c.m.expiresAt(c.expiry)
 		// keep the session until willAt, because its expiry would make the will due early
 		if inGrace && ch.ExpiresAt != 0 {

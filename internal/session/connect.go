@@ -349,6 +349,9 @@ func (c *Client) connackFault(err error) *mqtt.Error {
 func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (accepted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if old != nil || c.expiry != 0 { // a session's last connection still gets its backlog
+		c.subs.queuing = queuingOf(c.m.opts.Store, c.id)
+	}
 	accepted = !c.hasEnded() // a takeover or a shutdown may have ended the connection
 	if accepted {
 		c.m.stats.Connects.Add(1)

@@ -27,20 +27,20 @@ import (
 
 // carryOver returns the subscriptions that deliver the pending messages of s that are still wanted.
 // skips reports whether there may be others.
-func carryOver(s *store.Session, wanted map[string]byte) (kept map[string]store.Subscription, skips bool) {
+func carryOver(s *store.Session, wanted map[string]byte, q queuing) (kept map[string]store.Subscription, skips bool) {
 	kept = map[string]store.Subscription{}
 	for old := range s.Filters() {
-		if old.QoS > 0 {
+		qos, stays := wanted[old.Filter]
+		staysAtQoS0 := stays && qos == 0
+		if old.QoS > 0 || (q.atQoS0 && !staysAtQoS0) {
 			covered := keepOverlaps(kept, old, wanted)
 			skips = skips || !covered
 			continue
 		}
 
-		// A QoS 0 subscription has no backlog, so with a higher QoS it is a new filter. It must not
+		// A subscription without a backlog is a new filter if it gets a higher QoS. It must not
 		// replace an overlap with the same filter, whose backlog would be lost.
-		qos, stays := wanted[old.Filter]
-		_, isOverlap := kept[old.Filter]
-		if stays && qos == 0 && !isOverlap {
+		if _, isOverlap := kept[old.Filter]; staysAtQoS0 && !isOverlap {
 			kept[old.Filter] = continued(old, old.Filter, 0)
 		}
 	}
@@ -82,7 +82,7 @@ func continued(from *store.Subscription, filter string, qos byte) store.Subscrip
 
 // union returns a subscription with the backlogs of two that have the same filter.
 func union(a, b store.Subscription) store.Subscription {
-	if b.QoS == 0 {
+	if b.Filter == "" {
 		return a
 	}
 	// A queue that one of them does not list is newer than that one, and is read from Since.
@@ -97,7 +97,7 @@ func union(a, b store.Subscription) store.Subscription {
 // resumeWithFilters resumes a stored session, which may be nil, with the consumer's filters.
 func (c *Consumer) resumeWithFilters(ctx context.Context, old *store.Session) error {
 	c.Before = *cmp.Or(old, &c.Before)
-	kept, skips := carryOver(&c.Before, c.opts.Filters)
+	kept, skips := carryOver(&c.Before, c.opts.Filters, queuingOf(c.m.opts.Store, c.id))
 	if old != nil {
 		var err error
 		old, err = c.storeKept(kept)

@@ -51,7 +51,7 @@ func AddImported(ctx context.Context, st store.Store, now func() time.Time, befo
 // findNextUnsent returns the position from which s needs its own messages in the queue of b.
 func findNextUnsent(ctx context.Context, st store.Store, s *store.Session, b store.Imported) (store.Position, error) {
 	end := store.Position{Queue: b.Queue, Offset: b.To}
-	missed, err := newMissed(st, newStored(s, nil))
+	missed, err := newMissed(st, newStored(st, s, nil))
 	if err != nil {
 		return end, err
 	}

@@ -195,8 +195,8 @@ func (c *Consumer) HoldsQoS0(name string) bool {
 func (c *Consumer) HasUnsentRetained(name string, from []store.Position) (found bool, failure error) {
 	unsent := c.snapshotUnsent()
 	isUnsentChange := func(rec *store.Record) bool {
-		// Catch-up skips QoS 0, and No Local keeps a bridge from sending a message back.
-		isSentFromLog := rec.QoS > 0 && !c.IsIncoming(rec)
+		// No Local keeps a bridge from sending a message back.
+		isSentFromLog := rec.MayWait() && !c.IsIncoming(rec)
 		return rec.Retain && isSentFromLog && !rec.Below(from) && unsent.includes(rec.Position)
 	}
 

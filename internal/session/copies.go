@@ -48,7 +48,7 @@ func (out *sender) splitLocked(rec *store.Record, subs []*router.Subscription, i
 			c.copy = store.CopyFrom(id)
 		}
 		// The implicit p2p subscription raises the QoS of every copy, but gets none of its own.
-		if c.apply(rec, subs, out.subs.ended, out.origin, out.retained.sentEarly) == selected && !c.p2p {
+		if c.apply(rec, subs, out.subs, out.origin, out.retained.sentEarly) == selected && !c.p2p {
 			copies, unused = append(copies, c), c.ids[len(c.ids):]
 		}
 	}
@@ -104,7 +104,7 @@ func (out *sender) writeCopiesLocked(rec *store.Record, d *delivery, whole infli
 	for i := range d.copies {
 		c := &d.copies[i]
 		if c.qos == 0 {
-			if !d.dup || needsRecord { // QoS 0 means at most once
+			if !d.dup || needsRecord || c.queued { // otherwise, QoS 0 means at most once
 				out.order.writeLocked(rec, c, 0)
 			}
 			continue

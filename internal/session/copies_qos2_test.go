@@ -186,11 +186,11 @@ func TestQoS1CopyDoesNotStandForUnrecordedCopies(t *testing.T) {
 		Inflight:      []store.Inflight{{PacketID: 1, QoS: 1, Copy: store.CopyFor(1), At: store.Position{Offset: 7}}},
 	}
 	rec := &store.Record{Position: store.Position{Offset: 7}, Topic: "a/b", QoS: 2}
-	if _, _, ok := newStored(s, nil).Unsent(rec); !ok {
+	if _, _, ok := newStored(nil, s, nil).Unsent(rec); !ok {
 		t.Error("the message counts as sent before its Send2 change")
 	}
 	s.Sent2 = []store.Position{rec.Position}
-	if _, _, ok := newStored(s, nil).Unsent(rec); ok {
+	if _, _, ok := newStored(nil, s, nil).Unsent(rec); ok {
 		t.Error("the message counts as unsent after its Send2 change")
 	}
 }

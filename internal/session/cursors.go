@@ -145,6 +145,13 @@ func (cs *logCursors) resolve(at store.Position) {
 	}
 }
 
+// passLive moves a live cursor past a message that needs no delivery.
+func (cs *logCursors) passLive(at store.Position) {
+	if p := cs.Find(at.Queue); p != nil && p.Live && p.Next <= at.Offset {
+		p.MoveTo(at.Offset + 1)
+	}
+}
+
 // fallBehind switches p from live delivery to catch-up, which begins at the given offset.
 func (cs *logCursors) fallBehind(p *cursor.Cursor, offset int64) {
 	p.Live, p.Next = false, offset

@@ -20,6 +20,7 @@ type delivery struct {
 	qos    byte
 	retain bool
 	dup    bool
+	queued bool     // the message waits in the log even at QoS 0; see queued.go
 	ids    []uint32 // subscription identifiers; valid while link.mu is held
 	group  string   // the shared subscription that the message came through, if any
 	p2p    bool     // only the p2p subscription matches
@@ -60,7 +61,7 @@ func (out *sender) postponeLocked(rec *store.Record, d *delivery, id uint16) pen
 
 // deliverLocked handles a message that arrives through live delivery.
 func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription) {
-	if out.hasEnded() {
+	if out.hasEnded() || (rec.Queued && !out.subs.queuing.takes(rec)) {
 		return
 	}
 	if rec.Spelling != store.Exact {
@@ -83,8 +84,10 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded, "excluded by No Local, or published before the subscription")
 		}
 	case result == forbidden:
-		out.denyLiveLocked(rec, d.qos)
-	case d.qos > 0:
+		out.denyLiveLocked(rec, &d)
+	case d.queued && rec.IsEarly():
+		out.deliverEarlyLocked(rec, &d)
+	case d.qos > 0 || d.queued:
 		out.deliverLive(rec, &d)
 	case out.cursors.hadPassed(rec.Position): // QoS 0 means at most once
 	default:
@@ -97,9 +100,12 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 }
 
 // denyLiveLocked drops a live message that the client may not read, unless catch-up decides about
-// it. Catch-up skips QoS 0 deliveries, so those are always counted here.
-func (out *sender) denyLiveLocked(rec *store.Record, qos byte) {
-	if p := out.cursors.Find(rec.Queue); qos > 0 && p != nil {
+// it. Catch-up skips QoS 0 deliveries that are not queued, so those are always counted here.
+func (out *sender) denyLiveLocked(rec *store.Record, d *delivery) {
+	if (d.queued && rec.IsEarly()) || out.early.p.HasSent(rec) { // only one of the two copies counts
+		return
+	}
+	if p := out.cursors.Find(rec.Queue); (d.qos > 0 || d.queued) && p != nil {
 		leftToCatchUp, alreadyCounted := !p.Live, rec.Offset < p.Next
 		if leftToCatchUp || alreadyCounted {
 			return
@@ -118,7 +124,7 @@ func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d deli
 	if out.merged.p != nil {
 		d.ids = out.merged.p.ids[:0]
 	}
-	result = d.apply(rec, subs, out.subs.ended, out.origin, out.retained.sentEarly)
+	result = d.apply(rec, subs, out.subs, out.origin, out.retained.sentEarly)
 	if len(d.ids) == 0 {
 		return d, result
 	}
@@ -133,7 +139,7 @@ func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d deli
 
 // mergeMatchingLocked looks up all non-shared subscriptions that match rec and merges them.
 func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, result selection) {
-	matched := out.matched.edit()
+	matched := &out.merged.edit().matched
 	*matched = out.subs.indexLocked(out.id).match((*matched)[:0], rec.Topic)
 	d, result = out.merge(rec, *matched)
 	clear(*matched)
@@ -172,9 +178,13 @@ func (out *sender) writeQoS0Locked(rec *store.Record, d *delivery) {
 	}
 }
 
-// deliverLive sends a live QoS 1 or 2 message. If the message cannot be sent now, it stays in the
-// store and the session switches to catch-up.
+// deliverLive sends a live message that can wait in the log. If the message cannot be sent now, it
+// stays there and the session switches to catch-up.
 func (out *sender) deliverLive(rec *store.Record, d *delivery) {
+	if out.early.p.HasSent(rec) {
+		out.cursors.passLive(rec.Position)
+		return
+	}
 	p := out.cursors.Find(rec.Queue)
 	if p == nil {
 		p = out.cursors.addForLive(rec.Queue, d.p2p, out.subs.all)
@@ -195,7 +205,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	// Held QoS 0 messages can outlast the backlog if the connection was full. They go first, and
 	// may use up the room. affordsLocked comes last, because it may charge the payload budget.
 	read := out.authz.checkReadLocked(rec.Topic)
-	if !out.order.sendHeldBeforeLocked(rec.Position) || !out.hasRoomLocked() || read == readPending || !out.affordsLocked(rec) {
+	if !out.order.sendHeldBeforeLocked(rec.Position) || !out.hasRoomForLocked(rec, d) || read == readPending || !out.affordsLocked(rec) {
 		out.cursors.fallBehind(p, rec.Offset)
 		out.awaitRoomLocked()
 		out.env.stats.Lagging.Add(1)
@@ -215,9 +225,10 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 }
 
 // send adds a QoS 1 or 2 message to the window and sends it. For a persistent session, a QoS 2
-// delivery is recorded in the store first. The caller must have checked that there is room.
+// delivery is recorded in the store first. A queued QoS 0 message is only written. The caller must
+// have checked that there is room.
 func (out *sender) send(rec *store.Record, d *delivery) {
-	if invariant.Enabled {
+	if invariant.Enabled && d.qos > 0 {
 		out.checkAdmissionLocked()
 	}
 
@@ -226,6 +237,12 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	}
 	out.order.sendUncheckedLocked(rec.Topic)
 	if out.dropIfExpired(rec) || !out.writer.fits(rec, d) {
+		return
+	}
+	if d.qos == 0 {
+		for i := range d.countPackets() {
+			out.writeLocked(rec, d.packet(i), 0)
+		}
 		return
 	}
 

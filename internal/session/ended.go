@@ -34,7 +34,8 @@ func (c *Client) handOverBacklogs(ending []*subscription) error {
 // each other, because a crash can keep any of them alive.
 func (out *sender) handOverLocked(ending []*subscription) (records []*store.EndedFilter) {
 	// Once the connection has ended, the subscriptions stay; see removeSubscriptionLocked.
-	if out.hasEnded() || !slices.ContainsFunc(ending, (*subscription).hasBacklog) {
+	hasBacklog := func(s *subscription) bool { return s.hasBacklog(out.subs.queuing) }
+	if out.hasEnded() || !slices.ContainsFunc(ending, hasBacklog) {
 		return nil
 	}
 
@@ -52,10 +53,10 @@ func (out *sender) handOverLocked(ending []*subscription) (records []*store.Ende
 	})
 
 	for _, s := range ending {
-		if !s.hasBacklog() {
+		if !hasBacklog(s) {
 			continue
 		}
-		heirs, found := sorted.latestHeirOf(s)
+		heirs, found := sorted.latestHeirOf(s, out.subs.queuing)
 		if !found {
 			continue
 		}
@@ -143,7 +144,9 @@ func oncePerQueue(find func(store.Queue) int64) func(store.Queue) int64 {
 
 // hasBacklog reports whether s is a filter whose messages wait in the log for this session. Those
 // of a shared subscription belong to its group, and an heir would get them a second time.
-func (s *subscription) hasBacklog() bool { return s.QoS > 0 && s.share == "" && !s.p2p() }
+func (s *subscription) hasBacklog(q queuing) bool {
+	return q.hasBacklog(&s.Subscription) && s.share == "" && !s.p2p()
+}
 
 func startIn(start []store.Position, q store.Queue) int64 {
 	if i := slices.IndexFunc(start, func(at store.Position) bool { return at.Queue == q }); i >= 0 {

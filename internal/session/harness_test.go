@@ -4,12 +4,14 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
@@ -43,7 +45,9 @@ func onRealClock(b *broker) { b.realClock = true }
 
 // broker is a Manager on a real embedded store. Its clients call it directly, without a network.
 type broker struct {
-	ordered []string // Options.OrderedGroups
+	ordered    []string // Options.OrderedGroups
+	queued     []string // local.Options.Queued
+	beforeSync func()   // called before each sync of the log; may be nil
 
 	t               testing.TB
 	fs              *vfs.MemFS
@@ -142,7 +146,15 @@ func (b *broker) start() {
 	}
 	o := local.Options{
 		Dir: "data", FS: b.fs, DiskReserve: -1, RetentionTime: -1, Clock: b.clock.now, Logger: log,
-		DropWills: !b.caps.Will, NoWillGrace: b.noGrace, LendBytes: store.MaxLentPayload,
+		DropWills: !b.caps.Will, NoWillGrace: b.noGrace, LendBytes: store.MaxLentPayload, Queued: store.NewQueuedTopics(b.queued),
+	}
+	if b.beforeSync != nil {
+		o.FS = errorfs.Wrap(b.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData && !strings.Contains(op.Path, local.ViewDir) {
+				b.beforeSync()
+			}
+			return nil
+		}))
 	}
 	if b.retains {
 		o.RetentionTime, o.CheckInterval = 0, time.Millisecond

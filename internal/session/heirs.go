@@ -84,14 +84,14 @@ func (x *sortedSubscriptions) around(filter string) iter.Seq[*subscription] {
 // latestHeirOf returns the latest start of the heirs of s, and reports whether there are any. If
 // the search gives up, every subscription counts as an heir. That is safe, because an heir gets
 // only the messages that both filters match.
-func (x *sortedSubscriptions) latestHeirOf(s *subscription) (latest latestStart, found bool) {
+func (x *sortedSubscriptions) latestHeirOf(s *subscription, q queuing) (latest latestStart, found bool) {
 	filterAt := func(i int) string { return x.all[i].Filter }
 	overlapping, complete := topic.FindOverlapping(s.Filter, len(x.all), filterAt)
 	if !complete {
 		return x.latest, true
 	}
 	for _, i := range overlapping {
-		if other := x.all[i]; other != s && other.hasBacklog() {
+		if other := x.all[i]; other != s && other.hasBacklog(q) {
 			latest.include(other)
 			found = true
 		}

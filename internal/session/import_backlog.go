@@ -36,7 +36,7 @@ func newImportedBacklog(out *sender, old *store.Session) *importedBacklog {
 	query := b.Query()
 	if out.consumer() != nil { // its own messages may lie between the carriers; see AddImported
 		own := out.subs.indexLocked(out.id)
-		query.Filters = append(query.Filters, own.filters()...)
+		query.Filters = append(query.Filters, own.filters(out.subs.queuing)...)
 		query.Match = func(name string) bool { return name == b.Topic || own.matches(name) }
 	}
 	query.Ready = func() {
@@ -193,6 +193,9 @@ func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	d := delivery{qos: rec.QoS, retain: rec.Retain, ids: matching.ids, copies: matching.copies, withPublisher: matching.withPublisher}
 	if matching.qos != rec.QoS { // the subscriptions have changed, so they cannot decide for a copy
 		d.setQoS(rec.QoS)
+	}
+	if rec.QoS == 0 && out.subs.queuing.isAcknowledged {
+		d.setQoS(1)
 	}
 	for i := range d.copies {
 		d.copies[i].retain = rec.Retain

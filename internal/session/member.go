@@ -91,7 +91,8 @@ func (m *member) offerLocked(rec *store.Record, s *router.Subscription, group st
 	}
 	if d.qos == 0 {
 		// a message that can wait in the log must not be taken and then dropped
-		if (rec.QoS > 0 && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec))) || (rec.QoS == 0 && m.conn.Congested()) {
+		mayWait := rec.QoS > 0 || rec.Queued
+		if (mayWait && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec))) || (!mayWait && m.conn.Congested()) {
 			return share.Full
 		}
 		m.out.sendQoS0(rec, &d)

@@ -52,8 +52,8 @@ func newMissed(log store.Log, s *Stored) (*Missed, error) {
 		c := p.cursors.At(at.Queue)
 		c.Next, c.Since = at.Offset, 0
 	}
-	if len(p.subs.index.filters()) == 0 {
-		p.cursors = nil // QoS 0 subscriptions have no backlog
+	if len(p.subs.index.filters(p.subs.queuing)) == 0 {
+		p.cursors = nil // no subscription has a backlog
 	}
 	return p, nil
 }
@@ -66,7 +66,7 @@ func (p *Stored) readableQuery() *store.Query {
 		switch {
 		case sub.p2p():
 			q.Filters = append(q.Filters, topic.AddressedTo(p.Client))
-		case sub.share == "" && sub.QoS > 0:
+		case sub.hasBacklog(p.subs.queuing):
 			filters, _ := sub.narrow(p.origin, p.anyOf...)
 			q.Filters = append(q.Filters, filters...)
 		}

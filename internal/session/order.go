@@ -151,9 +151,15 @@ func (o *ordering) noteSentLocked(rec *store.Record, d *delivery) {
 	}
 	if t.sent == t.begun {
 		delete(s.unsent, rec.Topic)
+		o.out.resumeQueuedLocked()
 	} else {
 		s.unsent[rec.Topic] = t
 	}
+}
+
+// hasUnsentLocked reports whether a delivery on a topic has started but has not been sent yet.
+func (o *ordering) hasUnsentLocked(topic string) bool {
+	return o.state.p != nil && o.state.p.unsent[topic].begun > 0
 }
 
 // releaseHeldLocked reports whether a message that has waited for an older one is still to be sent.
@@ -220,10 +226,10 @@ func (o *ordering) holdReplayedLocked(r *replay, rec *store.Record, d *delivery)
 		after = r.readAt
 	}
 
-	// A subscription with QoS 0 has no backlog, and need not wait for that of another one.
+	// A subscription without a backlog need not wait for the backlog of another one.
 	p := o.out.cursors.Find(rec.Queue)
 	hasOlderUnread := p != nil && !p.Live && p.Next < after
-	return r.sub.QoS > 0 && hasOlderUnread && o.holdForBacklogLocked(rec, d, after)
+	return o.out.subs.queuing.hasBacklog(&r.sub.Subscription) && hasOlderUnread && o.holdForBacklogLocked(rec, d, after)
 }
 
 // holdForBacklogLocked holds a QoS 0 message until the session has read the message's queue up to
@@ -252,7 +258,7 @@ func (o *ordering) waitsForBacklogLocked(rec *store.Record, subs []*router.Subsc
 		return false
 	}
 	keepsUp := p.Probing && o.out.hasRoomLocked()
-	return (rec.Retain || keepsUp) && slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.QoS > 0 })
+	return (rec.Retain || keepsUp) && slices.ContainsFunc(subs, o.out.subs.queuing.hasBacklog)
 }
 
 // sendHeldBeforeLocked sends the held QoS 0 messages that come before the given position. It

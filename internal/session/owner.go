@@ -198,7 +198,7 @@ func (c *Client) restoreSession(old *store.Session) {
 func (e *env) restoringDetach(old *store.Session) *store.Change {
 	ch := &store.Change{
 		Kind: store.Detach, Client: old.Client, Expiry: old.Expiry, ExpiresAt: old.ExpiresAt, WillAt: old.WillAt,
-		Stops: old.Stopped, Cursor: old.Cursor, SentUpTo: old.SentUpTo,
+		Stops: old.Stopped, Cursor: old.Cursor, SentUpTo: old.SentUpTo, SentEarly: old.SentEarly,
 	}
 	if old.ExpiresAt == 0 {
 		ch.ExpiresAt = e.expiresAt(old.Expiry)

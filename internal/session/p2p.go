@@ -70,6 +70,7 @@ func (c *Client) routeP2PLocked() {
 
 // routeTo adds the non-shared subscription s to the router.
 func (c *Client) routeTo(s *subscription) {
+	defer c.out.noteRoutedLocked()
 	if s.p2p() {
 		c.m.opts.Router.AddP2P(c.id, &s.Subscription)
 		return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -23,24 +24,30 @@ const (
 	selected
 )
 
-// apply decides whether a session gets rec, given its subscriptions that match the topic and the
-// hash of its client ID. It merges them into d, with the highest QoS and all subscription
-// identifiers, each of them once [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is
-// the QoS that it would have had. sent lists the messages that a subscription has already received.
-// If the caller has set d.copy, only those subscriptions count.
+// apply decides whether a session gets rec, given the subscriptions in set that match the topic and
+// the hash of its client ID.
+//
+// It merges them into d, with the highest QoS and all subscription identifiers, each of them once
+// [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is the QoS that it would have had.
+// sent lists the messages that a subscription has already received. If the caller has set d.copy,
+// only those subscriptions count.
 func (d *delivery) apply(
-	rec *store.Record, subs []*router.Subscription, ended *store.EndedFilters, origin uint64, sent []earlyRetained,
+	rec *store.Record, subs []*router.Subscription, set *subscriptionSet, origin uint64, sent []earlyRetained,
 ) (result selection) {
 	d.p2p = true // until a subscription other than p2p selects the message
 	for _, s := range subs {
 		// A subscription asks for a message from before its start only if it inherits the message
 		// from an ended filter.
-		qos := min(s.QoS, rec.QoS) // [MQTT-3.8.4-8]
-		asks := s.Precedes(rec)
+		granted, asks, isQueued := s.QoS, s.Precedes(rec), set.queuing.queues(s, rec)
 		if !asks {
 			// The QoS does not rise, or store.Session.Sent2 could make the delivery look started.
-			qos = min(qos, ended.InheritedQoS(rec, s.Since, origin))
-			asks = qos > 0
+			inherited, inherits := set.ended.InheritedQoS(rec, s.Since, origin)
+			granted = min(granted, inherited)
+			asks = inherits && (isQueued || min(granted, rec.QoS) > 0)
+		}
+		qos := min(granted, rec.QoS) // [MQTT-3.8.4-8]
+		if qos == 0 && isQueued && set.queuing.isAcknowledged {
+			qos = max(granted, 1)
 		}
 
 		switch {
@@ -52,8 +59,9 @@ func (d *delivery) apply(
 		case !s.MayRead(rec.Topic):
 			// One subscription that may read the message is enough, so this never undoes selected.
 			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)
+			d.queued = d.queued || isQueued
 		default:
-			result, d.qos = selected, max(d.qos, qos)
+			result, d.qos, d.queued = selected, max(d.qos, qos), d.queued || isQueued
 			d.p2p = d.p2p && s.Filter == store.P2P
 			d.retain = d.retain || (s.RetainAsPublished && rec.Retain)
 			d.withPublisher = d.withPublisher || s.WithPublisher
@@ -94,22 +102,30 @@ func (set *subscriptionSet) spellingLocked(rec *store.Record, client, group stri
 
 	var room [4]*router.Subscription
 	var without, with delivery
-	resultWithout := without.apply(rec, index.match(room[:0], rec.Topic), set.ended, origin, nil)
+	resultWithout := without.apply(rec, index.match(room[:0], rec.Topic), set, origin, nil)
 	withSlash := rec.WithSlash()
 	subs := index.match(room[:0], withSlash.Topic)
 	subs = slices.DeleteFunc(subs, func(s *router.Subscription) bool { return !store.EndsInSlash(s.Filter) })
-	resultWith := with.apply(withSlash, subs, set.ended, origin, nil)
+	resultWith := with.apply(withSlash, subs, set, origin, nil)
 	if cmp.Or(cmp.Compare(resultWith, resultWithout), cmp.Compare(with.qos, without.qos)) > 0 {
 		return withSlash
 	}
 	return rec
 }
 
-// waitsInLog reports whether a session gets the message at the given position by catching up. QoS 0
-// is only delivered live, and a QoS 2 delivery must not start twice. sent2 is store.Session.Sent2.
+// waitsInLog reports whether a session gets a QoS 1 or 2 message at the given position by catching
+// up. A QoS 2 delivery must not start twice. sent2 is store.Session.Sent2.
 func waitsInLog(at store.Position, qos byte, sent2 []store.Position) bool {
 	at.Offset--
 	return qos == 1 || (qos == 2 && !at.Below(sent2))
+}
+
+// waitsInLog also covers QoS 0, which is only delivered live unless it is queued. early may be nil.
+func (d *delivery) waitsInLog(rec *store.Record, sent2 []store.Position, early *cursor.Early) bool {
+	if d.qos == 0 {
+		return d.queued && !early.HasSent(rec)
+	}
+	return waitsInLog(rec.Position, d.qos, sent2)
 }
 
 // readableBy returns the router.Subscription.Only that the given permissions impose on s.
@@ -161,9 +177,12 @@ func (s *subscription) narrow(origin uint64, anyOf ...*acl.Permissions) (filters
 	for _, may := range anyOf {
 		filters = append(filters, may.Narrow(s.Filter)...)
 	}
-	if s.Only == nil && !s.NoLocal {
+	needsMark := s.QoS == 0
+	if s.Only == nil && !s.NoLocal && !needsMark {
 		return filters, nil
 	}
-	subs := []*router.Subscription{{NoLocal: s.NoLocal, Only: s.Only}}
-	return filters, func(rec *store.Record) bool { return new(delivery).apply(rec, subs, nil, origin, nil) == selected }
+	subs, set := []*router.Subscription{{NoLocal: s.NoLocal, Only: s.Only}}, new(subscriptionSet)
+	return filters, func(rec *store.Record) bool {
+		return (rec.Queued || !needsMark) && new(delivery).apply(rec, subs, set, origin, nil) == selected
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -24,12 +25,12 @@ type sender struct {
 	qos2     qos2Sender
 	resend   resender
 	progress progressRecorder
+	early    rare[cursor.Early]
 	imported *importedBacklog // nil unless the session has messages from an import
 
 	payloads rare[[]store.Position] // the payloads that this client holds in the payloadBudget
 
-	merged  rare[mergeBuffers]
-	matched rare[[]*router.Subscription] // reused by mergeMatchingLocked
+	merged rare[mergeBuffers]
 
 	// These counters may wrap around. See State and waiting.Wait.
 	acked, postponed uint32
@@ -38,8 +39,9 @@ type sender struct {
 	waiting bool
 }
 
-// mergeBuffers is reused for the deliveries to subscriptions that have identifiers.
+// mergeBuffers is reused by mergeMatchingLocked, and for subscriptions that have identifiers.
 type mergeBuffers struct {
+	matched      []*router.Subscription
 	ids, copyIDs []uint32
 	copies       []delivery
 }
@@ -62,6 +64,9 @@ func (out *sender) resumeLocked(old *store.Session) {
 	out.qos2.resumeLocked(old.ValidSent2())
 	out.cursors.resume(out.subs, old.Cursor)
 	out.imported = newImportedBacklog(out, old)
+	if len(old.SentEarly) > 0 {
+		out.early.edit().Resume(old.SentEarly)
+	}
 }
 
 // freezeLocked is called when deliveries have stopped for good. It freezes the cursors, because the
@@ -77,7 +82,8 @@ func (out *sender) freezeLocked() {
 func (out *sender) shrinkLocked() {
 	out.window.Shrink()
 	out.resend.shrinkLocked()
-	out.merged, out.matched = rare[mergeBuffers]{}, rare[[]*router.Subscription]{}
+	out.shrinkEarlyLocked()
+	out.merged = rare[mergeBuffers]{}
 	if out.postponed == 0 {
 		out.publishers.p = nil
 	}

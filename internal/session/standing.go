@@ -105,7 +105,7 @@ func (m *Manager) standingIfConnected(client string, rec *store.Record) (_ Stand
 		next = p.Next
 	}
 	d, result := c.out.mergeMatchingLocked(c.out.spellingLocked(rec, ""))
-	if rec.Offset < next || result != selected || !waitsInLog(rec.Position, d.qos, c.out.qos2.resumedLocked()) {
+	if rec.Offset < next || result != selected || !d.waitsInLog(rec, c.out.qos2.resumedLocked(), c.out.early.p) {
 		return NotDue, true
 	}
 	return m.standingOfDue(rec, c.out.resend.mayHaveSentLocked(rec.Position)), true

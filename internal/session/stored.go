@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -22,21 +23,25 @@ type Stored struct {
 	subs     subscriptionSet
 	inflight map[store.Position]byte // the highest QoS in flight
 	sent2    []store.Position
+	early    cursor.Early
 }
 
 // Stored returns the rule for s under the current permissions. It does not block.
-func (m *Manager) Stored(s *store.Session) *Stored { return newStored(s, m.possiblePermissions(s)) }
-
-// StoredWithoutNode returns Manager.Stored for a process that serves no clients. It uses only the
-// Rules, Listeners and Chains of o.
-func StoredWithoutNode(o Options) func(*store.Session) *Stored {
-	e := &env{opts: o, policies: newPolicies(&o)}
-	return func(s *store.Session) *Stored { return newStored(s, e.possiblePermissions(s)) }
+func (m *Manager) Stored(s *store.Session) *Stored {
+	return newStored(m.opts.Store, s, m.possiblePermissions(s))
 }
 
-func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
+// StoredWithoutNode returns Manager.Stored for a process that serves no clients. It uses only the
+// Store, Rules, Listeners and Chains of o.
+func StoredWithoutNode(o Options) func(*store.Session) *Stored {
+	e := &env{opts: o, policies: newPolicies(&o)}
+	return func(s *store.Session) *Stored { return newStored(o.Store, s, e.possiblePermissions(s)) }
+}
+
+func newStored(log store.Log, s *store.Session, anyOf []*acl.Permissions) *Stored {
 	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]byte{}}
-	p.sent2, p.subs.ended = s.ValidSent2(), s.Ended()
+	p.sent2, p.subs.ended, p.subs.queuing = s.ValidSent2(), s.Ended(), queuingOf(log, s.Client)
+	p.early.Resume(s.SentEarly)
 	for sub := range s.Filters() {
 		p.subs.put(storedSubscription(s.Client, sub, anyOf))
 	}
@@ -125,7 +130,7 @@ func storedSubscription(client string, from *store.Subscription, anyOf []*acl.Pe
 
 // Query returns a new query for the candidates, which Unsent has to check.
 func (p *Stored) Query() *store.Query {
-	return &store.Query{Filters: p.subs.index.filters(), Match: p.subs.index.matches}
+	return &store.Query{Filters: p.subs.index.filters(p.subs.queuing), Match: p.subs.index.matches}
 }
 
 // Spelling returns the spelling of rec that the session gets; see store.Spelling. group is the
@@ -141,9 +146,10 @@ func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
 	var room [4]*router.Subscription
 	var d delivery
 	rec = p.Spelling(rec, "")
-	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.subs.ended, p.origin, nil)
+	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), &p.subs, p.origin, nil)
 	// A QoS 1 copy is recorded before the QoS 2 copies of its message, and does not stand for them.
-	return d.qos, d.retain, result == selected && p.inflight[rec.Position] < d.qos && waitsInLog(rec.Position, d.qos, p.sent2)
+	isInFlight := p.inflight[rec.Position] >= max(d.qos, 1)
+	return d.qos, d.retain, result == selected && !isInFlight && d.waitsInLog(rec, p.sent2, &p.early)
 }
 
 // UnsentImported reports whether the session has yet to get a message of its imported backlog.

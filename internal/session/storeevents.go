@@ -30,7 +30,7 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	}
 	readers := []store.Reader{{}} // the first is for the subscriptions without a condition
 	for _, s := range c.subs.all {
-		if s.share != "" || s.QoS == 0 {
+		if s.share != "" || !c.subs.queuing.hasBacklog(&s.Subscription) {
 			continue
 		}
 		if filters, wants := s.narrow(c.origin, c.authz.perms.Load()); wants == nil {

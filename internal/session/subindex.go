@@ -84,14 +84,14 @@ func (x *subIndex) matches(name string) bool {
 	return len(x.matchWithEnded(room[:0], name)) > 0
 }
 
-// filters returns the filters of the subscriptions with QoS 1 or 2.
-func (x *subIndex) filters() []string {
+// filters returns the filters of the subscriptions that have a backlog.
+func (x *subIndex) filters(q queuing) []string {
 	all := make([]string, 0, len(x.few)+1)
 	if x.p2p != nil {
 		all = append(all, topic.AddressedTo(x.client))
 	}
 	for _, s := range x.few {
-		if s.QoS > 0 && !s.Ended {
+		if q.hasBacklog(s) && !s.Ended {
 			all = append(all, s.Filter)
 		}
 	}

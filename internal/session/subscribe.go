@@ -74,7 +74,7 @@ func (c *Client) grantAll(w *suback, places []int, grant func(i int)) {
 	var postponed []int
 	for _, i := range places {
 		s := w.subs[i]
-		if old := c.subscription(s.name()); old != nil && old.hasBacklog() && s.QoS == 0 {
+		if old := c.subscription(s.name()); old != nil && old.hasBacklog(queuing{}) && s.QoS == 0 {
 			lowered.put(old)
 		}
 		if lowered.find(s.name()) != nil { // if a filter is repeated, its last options still win
@@ -233,6 +233,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	c.out.cursors.addFor(s, c.subs.all)
 	c.retained.requestReplayLocked(s, s)
 	c.m.opts.Router.AddNew(&s.Subscription)
+	c.out.noteRoutedLocked()
 	return nil
 }
 

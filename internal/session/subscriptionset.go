@@ -10,9 +10,10 @@ import (
 
 // subscriptionSet holds the subscriptions of a client. link.mu guards it.
 type subscriptionSet struct {
-	all   []*subscription // in no particular order
-	index *subIndex       // built on demand, and reset by most changes
-	ended *store.EndedFilters
+	all     []*subscription // in no particular order
+	index   *subIndex       // built on demand, and reset by most changes
+	ended   *store.EndedFilters
+	queuing queuing
 	// large is nil until there is an ended filter, a held subscription or more than a few
 	// subscriptions, because even the smallest map is as large as a subscription.
 	large *largeSet

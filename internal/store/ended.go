@@ -210,11 +210,11 @@ func (set *EndedFilters) After(now int64) int64 {
 	return max(now, set.bounds.Until+1)
 }
 
-// InheritedQoS returns the QoS with which a subscription inherits rec, or 0 if it does not. The
-// subscription matches rec, and was made later, at since. origin is the OriginOf its client.
-func (set *EndedFilters) InheritedQoS(rec *Record, since int64, origin uint64) (qos byte) {
+// InheritedQoS reports whether a subscription inherits rec, and with which QoS. The subscription
+// matches rec, and was made later, at since. origin is the OriginOf its client.
+func (set *EndedFilters) InheritedQoS(rec *Record, since int64, origin uint64) (qos byte, inherits bool) {
 	if set == nil || rec.Offset < 0 {
-		return 0
+		return 0, false
 	}
 	var room [4]*EndedFilter
 	matching := set.trie.MatchAppend(room[:0], rec.Topic)
@@ -236,10 +236,7 @@ func (set *EndedFilters) InheritedQoS(rec *Record, since int64, origin uint64) (
 			until = max(until, e.Until)
 		}
 	}
-	if since > until {
-		return 0
-	}
-	return qos
+	return qos, since <= until && (qos > 0 || (rec.Queued && until > 0))
 }
 
 // BacklogStart returns the Start and Since from which the messages of a subscription have to be
@@ -270,7 +267,10 @@ func (set *EndedFilters) Condition(client string, sub *Subscription, wants func(
 	}
 	origin := OriginOf(client)
 	return func(rec *Record) bool {
-		isOlder := rec.Below(sub.Start)
-		return (!isOlder || set.InheritedQoS(rec, sub.Since, origin) > 0) && (wants == nil || wants(rec))
+		asks := !rec.Below(sub.Start)
+		if !asks {
+			_, asks = set.InheritedQoS(rec, sub.Since, origin)
+		}
+		return asks && (wants == nil || wants(rec))
 	}
 }

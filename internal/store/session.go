@@ -123,6 +123,9 @@ type Session struct {
 	// Sessions.Connect uses the offset at which the log ended when this node opened the store. In a
 	// standalone store, Sessions.Load uses that offset too.
 	SentUpTo []Position
+	// SentEarly lists the messages beyond Cursor whose early copies had been sent at the last Detach;
+	// see Record.IsEarly.
+	SentEarly []Position
 	// UncleanDisconnect is true if the progress of the last connection is not known exactly,
 	// because its node could not record it. Only a clustered store sets it. SentUpTo then covers
 	// every message that may have been sent.
@@ -254,6 +257,7 @@ type Group struct {
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
 	// and must not be sent to another member [MQTT-4.8.2-4].
 	QoS2Started []Position
+	SentEarly   []Position   // see Session.SentEarly
 	ByTopic     *UnitCursors // the cursors of a group that is or was ordered, or nil
 }
 
@@ -360,6 +364,7 @@ type Change struct {
 	WillAt       int64
 	Stops        bool
 	SentUpTo     []Position
+	SentEarly    []Position // for Detach and GroupProgress, and only on the embedded store
 	Intent       Intent
 	Value        []byte
 

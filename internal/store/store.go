@@ -175,6 +175,9 @@ type Record struct {
 	Retain   bool
 	Will     bool // see Message.IsClientWill; only for operators, because MQTT has no such flag
 	Spelling Spelling
+	// Queued means that the message waits for persistent readers even if they get it at QoS 0; see
+	// QueuedTopics. For HasEarlyCopy, see IsEarly.
+	Queued, HasEarlyCopy bool
 
 	NotRetained bool // see Message
 
@@ -233,6 +236,9 @@ type Log interface {
 	// immediately, and the sink may receive the message on the caller's goroutine, before Append
 	// returns. The sink receives one publisher's messages to a topic in order, whatever their QoS.
 	Append(m *Message, done Completion, token uint64)
+
+	// QueuesQoS0 reports whether records with Record.Queued have to be expected.
+	QueuesQoS0() bool
 
 	// Next returns the offset up to which live delivery has advanced in q. Every record below it
 	// has been passed to the sink or is being passed to it now, because the store advances Next

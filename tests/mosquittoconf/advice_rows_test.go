@@ -100,7 +100,7 @@ func syntaxAdvice() []advice {
 }
 
 func unsupportedAdvice() []advice {
-	const harmless = "autosave_interval 1|allow_duplicate_messages true|queue_qos0_messages true|upgrade_outgoing_qos true|" +
+	const harmless = "autosave_interval 1|allow_duplicate_messages true|upgrade_outgoing_qos true|" +
 		"set_tcp_nodelay false|retain_expiry_interval 1|retry_interval 1|log_timestamp_format %H|websockets_log_level 1|" +
 		"auth_plugin_deny_special_chars false|max_topic_alias_broker 1|http_dir /|dhparamfile dh|disable_client_cert_date_checks true|" +
 		"local_username u|bridge_receive_maximum 1|bridge_tcp_keepalive 1 1 1|bridge_reload_type lazy"

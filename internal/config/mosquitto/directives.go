@@ -136,7 +136,7 @@ func generalDirectives() []directive {
 			"`true` stops the start if there is an ACL file; see [What differs](#what-differs).").protection(),
 		ignore("autosave_interval autosave_on_changes", word, "with persistence, each message is on disk before it is acknowledged"),
 		ignore("allow_duplicate_messages", boolean, "a client with overlapping subscriptions receives each message once", "false"),
-		ignore("queue_qos0_messages", boolean, "QoS 0 messages are not queued for offline clients", "false"),
+		direct("queue_qos0_messages", boolean, "queueQos0", oneOf("true", "#", "false", "none"), "`true` means `#`."),
 		ignore("upgrade_outgoing_qos", boolean, "a message is never delivered at a higher QoS than it was published with", "false"),
 		ignore("set_tcp_nodelay", boolean, "TCP_NODELAY is always on", "true"),
 		ignore("retain_expiry_interval", number, "expired retained messages are removed automatically", "0"),

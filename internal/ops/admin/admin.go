@@ -41,6 +41,7 @@ type Options struct {
 	Started  time.Time
 	Sessions *session.Manager
 	Store    Store
+	Queued   store.QueuedTopics
 	Router   *router.Router
 	History  *History
 	Topics   *topictree.Tree

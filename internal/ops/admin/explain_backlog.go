@@ -56,9 +56,9 @@ func (e *explainer) explainOffline() bool {
 			cmp.Or(ev.Hint, lookUpReason))
 	case e.client.Session == nil:
 		return e.stop("the client is offline and has no persistent session", keepSession)
-	case e.last != nil && e.last.QoS == 0:
+	case e.last != nil && e.last.QoS == 0 && !e.isQueued():
 		return e.stop("the client is offline, and the last message had QoS 0, which is only delivered to connected clients",
-			"publish with QoS 1, and "+remedy)
+			"publish with QoS 1 or add the topic to queueQos0, and "+remedy)
 	case e.last != nil && e.last.Expires != nil && e.last.Expires.Before(e.a.clock().Wall()):
 		return e.stop(fmt.Sprintf("the client is offline, and the last message expired at %s, so it will not be delivered",
 			e.last.Expires.Format(timeFormat)), drop.Expired.Remedy()+"; then publish the message again, and "+remedy)

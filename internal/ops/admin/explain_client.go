@@ -318,9 +318,9 @@ func (e *explainer) checkDelivery() bool {
 			noLocal = f.Filter
 		}
 	}
-	if qos == 0 && e.client.State == Offline {
+	if qos == 0 && e.client.State == Offline && !e.isQueued() {
 		return e.stop("the client is offline and subscribed with QoS 0, and QoS 0 messages are only delivered to connected clients",
-			"subscribe and publish with QoS 1")
+			"subscribe and publish with QoS 1, or add the topic to queueQos0")
 	}
 	if noLocal != "" {
 		e.step("filter", "%s has No Local set, so the client does not receive its own messages", noLocal)

@@ -86,6 +86,9 @@ func (e *explainer) noteDelayed() {
 	}
 }
 
+// isQueued reports whether the messages of the topic wait for the client even at QoS 0.
+func (e *explainer) isQueued() bool { return e.a.opts.Queued.Has(e.topic) }
+
 // findLastMessage sets e.last to the newest message that the topic tree or the log has. It reports
 // whether the whole log was searched.
 func (e *explainer) findLastMessage() (searched bool) {
@@ -94,7 +97,7 @@ func (e *explainer) findLastMessage() (searched bool) {
 	isUnlogged := false // the last message had QoS 0, which a standalone broker does not log
 	if info := e.a.Topic(e.topic); info != nil {
 		candidates = append(candidates, info.Last)
-		isUnlogged = info.Messages > 0 && info.Last.QoS == 0 && e.a.cluster.IsStandalone()
+		isUnlogged = info.Messages > 0 && info.Last.QoS == 0 && !e.isQueued() && e.a.cluster.IsStandalone()
 	}
 	log, err := e.a.Messages(e.topic)
 	if err != nil {
@@ -117,7 +120,7 @@ func (e *explainer) findLastMessage() (searched bool) {
 		e.last.Expires = log.Messages[0].Expires
 	}
 	for _, m := range log.Messages {
-		if at := parseLogID(m.ID); at != nil && m.QoS > 0 {
+		if at := parseLogID(m.ID); at != nil && (m.QoS > 0 || e.isQueued()) {
 			e.logged = append(e.logged, *at)
 		}
 	}

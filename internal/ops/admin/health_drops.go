@@ -22,7 +22,7 @@ type dropCause struct {
 var dropCauses = []dropCause{
 	{
 		drop.Full, "full", "with QoS 0 for clients that read too slowly",
-		"publish and subscribe with QoS 1 so that the messages wait, or make the slow clients read faster (rocketmqtt top)",
+		"use QoS 1, or queueQos0 and a persistent session, so that the messages wait, or make the slow clients read faster (rocketmqtt top)",
 	},
 	{
 		drop.TooLarge, "too_large", "above a client's Maximum Packet Size",
@@ -80,6 +80,10 @@ func dropProblems(now, before *sample) []Problem {
 	}
 	if n := growth("rocketmq_dropped_qos0_messages_total"); n > 0 {
 		counts, hints = append(counts, fmt.Sprintf("%d with QoS 0 that RocketMQ did not accept", n)), append(hints, checkRocketMQ)
+	}
+	if n := growth("store_unqueued_messages_total"); n > 0 {
+		counts = append(counts, fmt.Sprintf("%d with QoS 0 that could not be stored for queueQos0", n))
+		hints = append(hints, "free up disk space, or delete the sessions with the largest backlogs (rocketmqtt sessions list)")
 	}
 
 	if counts == nil {

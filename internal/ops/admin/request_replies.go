@@ -103,7 +103,7 @@ func (t *responseTopic) forgetLocked(c *call) {
 // Deliver implements router.Target.
 func (t *responseTopic) Deliver(rec *store.Record, _ []*router.Subscription) {
 	var p mqtt.Properties
-	if receipt.IsMarked(rec) || p.Decode(rec.Forward) != nil { // a command is no reply
+	if rec.HasEarlyCopy || receipt.IsMarked(rec) || p.Decode(rec.Forward) != nil { // a command is no reply
 		return
 	}
 	t.mu.Lock()

@@ -80,7 +80,7 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.sub.Wants(rec.Position) { // the search of the log finds this message instead
+	if !w.sub.Wants(rec.Position) || rec.IsEarly() { // the watch gets it from the log instead
 		return
 	}
 	w.count++
@@ -241,7 +241,7 @@ func (a *Admin) startWatch(w *watch) error {
 // not in the log.
 func (a *Admin) addLastValue(w *watch) {
 	t := a.opts.Topics.Get(w.sub.Filter)
-	if t == nil || t.QoS > 0 || (!a.cluster.IsStandalone() && !strings.HasPrefix(t.Name, "$SYS/")) {
+	if t == nil || t.QoS > 0 || ((!a.cluster.IsStandalone() || a.opts.Queued.Has(t.Name)) && !strings.HasPrefix(t.Name, "$SYS/")) {
 		return
 	}
 	rec := store.Record{Position: store.Position{Offset: -1}, Topic: t.Name, Payload: t.Value, Retain: t.Retain}

@@ -362,6 +362,8 @@ func storeLog() []family {
 		embedded(counter, "store_pending_deleted_total", func(s *local.Stats) int64 { return s.Lost },
 			"Number of messages that were deleted while pending for a session. "+
 				"Either the log exceeded retentionBytes, or the disk was nearly full and the messages were older than retentionTime."),
+		embedded(counter, "store_unqueued_messages_total", func(s *local.Stats) int64 { return s.NotQueued },
+			"Number of QoS 0 messages of queueQos0 that reached only connected subscribers, because there was no space to store them."),
 		embedded(counter, "store_damaged_records_total", func(s *local.Stats) int64 { return s.Damaged },
 			"Number of records that were lost to damage in the data directory, including those of a repair at startup. "+
 				"A damaged part whose number of records is unknown counts as one."),

@@ -93,6 +93,9 @@ func (t *Tree) Observe(batch []store.Record, hint *int) {
 	b := &c.filling
 	for i := range batch {
 		rec := &batch[i]
+		if rec.HasEarlyCopy { // that copy is counted
+			continue
+		}
 		if len(rec.Topic) > MaxName {
 			t.tooLong.Add(1)
 			continue

@@ -24,7 +24,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 	defer s.unwatch(e.Store)
 	ended := r.Ended()
 	for sub := range r.Filters() {
-		if strings.HasPrefix(sub.Filter, "$share/") || sub.QoS == 0 {
+		if strings.HasPrefix(sub.Filter, "$share/") || (sub.QoS == 0 && !e.Store.QueuesQoS0()) {
 			continue
 		}
 		if err := s.watch(e.Store, sub.Filter); err != nil {

@@ -85,7 +85,7 @@ func (e *exporter) writeGroup(g *store.Group) error {
 		s.cursors.Resume(unit, progress.Since, e.Store.Queues(filter))
 	}
 	return e.run(&s, func(rec *store.Record) error {
-		if rec.QoS == 0 || handled[rec.Position] || progress.HasDispatched(rec) {
+		if !rec.MayWait() || slices.Contains(g.SentEarly, rec.Position) || handled[rec.Position] || progress.HasDispatched(rec) {
 			return nil
 		}
 		return write(rec)

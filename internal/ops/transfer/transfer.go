@@ -84,7 +84,7 @@ type Transfer struct {
 // New returns a Transfer for a store that has been started.
 func New(o Options) *Transfer {
 	if o.Stored == nil {
-		o.Stored = session.StoredWithoutNode(session.Options{})
+		o.Stored = session.StoredWithoutNode(session.Options{Store: o.Store})
 	}
 	if o.Users == nil {
 		o.Users, _ = users.Open(users.Options{}) // cannot fail without a file

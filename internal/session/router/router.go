@@ -25,6 +25,7 @@ type Router struct {
 	observer  Observer // may be nil
 	unmatched atomic.Int64
 	serial    atomic.Uint64 // of the newest subscription
+	lastEarly atomic.Int64  // see LastEarly
 	large     atomic.Int32  // number of filters with at least largeFanOut subscriptions
 }
 
@@ -96,6 +97,7 @@ func (r *Router) Deliver(batch []store.Record) {
 	if r.observer != nil {
 		r.observer.Observe(batch, &sc.hint)
 	}
+	r.noteEarly(batch)
 	unmatched, start := int64(0), 0
 	for i := range batch {
 		if batch[i].Spelling != store.Exact {
@@ -112,6 +114,26 @@ func (r *Router) Deliver(batch []store.Record) {
 		r.progress(last.Queue).Store(last.Offset + 1)
 	}
 }
+
+// noteEarly precedes the matching, so that a subscription that misses an early copy knows of it.
+func (r *Router) noteEarly(batch []store.Record) {
+	if batch[0].Offset >= 0 {
+		return
+	}
+	var last int64
+	for i := range batch {
+		if batch[i].Queued {
+			last = max(last, batch[i].PublishedAt().Offset)
+		}
+	}
+	for old := r.lastEarly.Load(); old < last && !r.lastEarly.CompareAndSwap(old, last); {
+		old = r.lastEarly.Load()
+	}
+}
+
+// LastEarly returns the highest offset whose early copy has been passed to Deliver, or 0. See
+// store.Record.IsEarly.
+func (r *Router) LastEarly() int64 { return r.lastEarly.Load() }
 
 // deliverRuns delivers each run of records with the same recipients together.
 func (r *Router) deliverRuns(sc *scratch, batch []store.Record) (unmatched int64) {

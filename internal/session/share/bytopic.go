@@ -200,7 +200,8 @@ func (d *byTopic) deliverLocked(rec *store.Record) {
 func (d *byTopic) advanceLocked(l *lane, rec *store.Record) bool {
 	switch _, begun := d.g.qos2Started[rec.Position]; {
 	case !d.g.sub.Wants(rec.Position) || rec.Below(d.g.part.share.At[store.UnitOf(rec.Position)]):
-	case rec.QoS == 0 && ((!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue]) || rec.Below(l.pastQoS0)):
+	case !rec.MayWait() && ((!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue]) || rec.Below(l.pastQoS0)):
+	case d.g.early.HasSent(rec):
 	case begun:
 		d.holdStartedLocked(l, rec.Position)
 	default:

@@ -71,7 +71,7 @@ func (g *Group) Reconsider() {
 func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64) bool {
 	d, limit := &g.declined, maxDeclined
 	others := g.groups.clustered || g.hasOfflineMembersLocked()
-	if rec.QoS == 0 { // it is only for connected members, and must leave room for QoS 1 and 2
+	if !rec.MayWait() { // it is only for connected members, and must leave room for QoS 1 and 2
 		others, limit = rec.Offset >= 0 && len(g.part.share.Peers) > 0, maxDeclinedForQoS0
 	}
 	if !others {
@@ -82,7 +82,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 		return false
 	}
 	m := &declinedMessage{why: why, lineup: lineup, rec: store.Record{
-		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Origin: rec.Origin, Expires: rec.Expires,
+		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Queued: rec.Queued, Origin: rec.Origin, Expires: rec.Expires,
 	}}
 	if g.groups.clustered {
 		m.barrier, g.exchange.news = g.part.reports+1, true
@@ -92,7 +92,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 	}
 	d.list = append(d.list, m)
 	d.bytes += len(rec.Topic)
-	if rec.QoS > 0 {
+	if rec.MayWait() {
 		g.outstanding[rec.Position] = struct{}{}
 	}
 	g.reviewSoonLocked()
@@ -159,12 +159,12 @@ func (g *Group) retryDeclinedLocked(lineup uint64) {
 	now := g.opts.Now().UnixMilli()
 	for _, m := range g.declined.list {
 		switch {
-		case m.rec.QoS == 0 && len(g.members) == 0: // the node is leaving the group
+		case !m.rec.MayWait() && len(g.members) == 0: // the node is leaving the group
 			g.dropDeclinedLocked(m, m.why)
 		case m.offer.Ticket != 0:
 		case m.rec.Expires != 0 && now > m.rec.Expires: // [MQTT-3.3.2-5]
 			g.dropDeclinedLocked(m, drop.Expired)
-		case m.lineup != lineup && m.rec.QoS > 0:
+		case m.lineup != lineup && m.rec.MayWait():
 			again, m.settled = append(again, m.rec.Position), true
 		}
 	}
@@ -190,7 +190,7 @@ func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool
 	}
 	var awaited string
 	refused = slices.DeleteFunc(refused, func(m *declinedMessage) bool {
-		if m.rec.QoS == 0 {
+		if !m.rec.MayWait() {
 			return false
 		}
 		reader := readerOf(m.rec.Topic)

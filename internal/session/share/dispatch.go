@@ -16,7 +16,7 @@ import (
 // false if the message has to wait.
 func (g *Group) dispatchLocked(rec *store.Record) bool {
 	lineup := g.declined.lineup.Load()
-	if len(g.declined.list) > 0 && g.declined.reviewed != lineup && rec.QoS > 0 {
+	if len(g.declined.list) > 0 && g.declined.reviewed != lineup && rec.MayWait() {
 		return false // the task is about to dispatch older messages
 	}
 	switch answer := g.offerLocked(rec); answer {
@@ -31,7 +31,7 @@ func (g *Group) dispatchLocked(rec *store.Record) bool {
 
 // offerLocked offers rec to the members, unless it may belong to another node by now.
 func (g *Group) offerLocked(rec *store.Record) Answer {
-	if g.part.suspended && rec.QoS > 0 {
+	if g.part.suspended && rec.MayWait() {
 		return Full
 	}
 	return g.dispatcher.offerLocked(rec)

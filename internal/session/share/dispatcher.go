@@ -26,6 +26,8 @@ type deliverer interface {
 	leftLocked()
 	// deliverLocked dispatches a live message, or falls back to catch-up if it has to wait.
 	deliverLocked(rec *store.Record)
+	// liveCursorLocked returns the cursor that rec has to pass, or nil if any message is waiting.
+	liveCursorLocked(rec *store.Record) *cursor.Cursor
 	// offerLocked offers rec to the members, and moves no cursor. It returns Denied or TooLarge
 	// only if there are members, and all of them decline.
 	offerLocked(rec *store.Record) Answer

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -45,6 +46,7 @@ type Group struct {
 	// QoS 0 messages below these offsets were already handled, or were published before any member
 	// joined on this node
 	pastQoS0 map[store.Queue]int64
+	early    cursor.Early
 	dirty    bool
 	part     part
 	declined declined
@@ -85,8 +87,12 @@ func (g *Group) Name() string { return g.name }
 func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.part.units != 0 && subs[0].Precedes(rec) {
-		if rec.QoS > 0 { // the others never wait
+	switch {
+	case g.part.units == 0 || !subs[0].Precedes(rec):
+	case rec.IsEarly():
+		g.dispatchEarlyLocked(rec)
+	default:
+		if rec.MayWait() {
 			g.publishers.Add(rec.Publisher.Client, 1)
 		}
 		g.dispatcher.deliverLocked(rec)
@@ -179,6 +185,7 @@ func (g *Group) takeProgressLocked() *store.Change {
 		ch.Outstanding = append(ch.Outstanding, p)
 	}
 	g.dispatcher.fillChangeLocked(ch)
+	ch.SentEarly = g.early.Positions(ch.Cursor)
 	return ch
 }
 
@@ -188,6 +195,7 @@ func (g *Group) restore(from *store.Group) {
 	for _, id := range from.Members {
 		g.stored[id] = struct{}{}
 	}
+	g.early.Resume(from.SentEarly)
 	g.qos2Started = map[store.Position]struct{}{}
 	for _, p := range from.QoS2Started {
 		g.qos2Started[p] = struct{}{}

@@ -128,6 +128,11 @@ func (gs *Groups) Join(m Member, name string, through *router.Subscription, sinc
 		g.start(from)
 		gs.byName[name] = g
 		gs.opts.Router.AddNew(&g.sub)
+		if last := gs.opts.Router.LastEarly(); last > 0 { // later ones must not overtake its record
+			g.mu.Lock()
+			g.early.NoteUnsent(last)
+			g.mu.Unlock()
+		}
 	}
 	g.join(m, through)
 	m.Joined(g)

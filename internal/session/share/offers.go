@@ -105,7 +105,7 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 			g.settleLocked(m)
 		case answered:
 			m.refusedBy = append(m.refusedBy, m.offer.Lineup)
-		case m.rec.QoS == 0: // it must not be delivered twice
+		case !m.rec.MayWait(): // it must not be delivered twice
 			g.dropDeclinedLocked(m, m.why)
 		}
 		m.offer, g.exchange.news = store.ShareOffer{}, true
@@ -209,7 +209,7 @@ func (g *Group) answerOffer(o store.ShareOffer, rec *store.Record, deleted bool)
 		}
 	}
 	if answer == Full {
-		if rec.QoS > 0 {
+		if rec.MayWait() {
 			return false
 		}
 		g.opts.Dropped.Drop(g.name, rec, drop.Full)

@@ -90,6 +90,7 @@ func (r *rewindRequest) Appended(_ uint64, _ store.Position, err error) {
 
 func (g *Group) moveToLocked(to []store.Position) {
 	g.sub.Start, g.dirty = nil, true
+	g.early.Rewind()
 	skip := func(at store.Position) bool {
 		skipped := at.Below(to)
 		if skipped {

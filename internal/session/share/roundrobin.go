@@ -44,7 +44,7 @@ func (d *roundRobin) joinedLocked(queues []store.Queue) {
 }
 
 func (d *roundRobin) deliverLocked(rec *store.Record) {
-	if rec.QoS == 0 {
+	if !rec.MayWait() {
 		d.dispatchQoS0Locked(rec)
 		return
 	}
@@ -53,7 +53,7 @@ func (d *roundRobin) deliverLocked(rec *store.Record) {
 		return
 	}
 	// the unit's previous holder may have read further than this node has
-	if _, begun := d.g.qos2Started[rec.Position]; begun || !d.isMineLocked(rec) {
+	if _, begun := d.g.qos2Started[rec.Position]; begun || !d.isMineLocked(rec) || d.g.early.HasSent(rec) {
 		p.Next = rec.Offset + 1
 		return
 	}

@@ -101,10 +101,11 @@ func (d *roundRobin) dispatchPage(pg *cursor.Page) (again bool) {
 		rec := &pg.Records[i]
 		p := d.cursors.At(rec.Queue)
 		p.Next = rec.Offset + 1
-		if _, begun := d.g.qos2Started[rec.Position]; begun || !d.g.sub.Wants(rec.Position) || !d.isMineLocked(rec) {
+		_, begun := d.g.qos2Started[rec.Position]
+		if begun || d.g.early.HasSent(rec) || !d.g.sub.Wants(rec.Position) || !d.isMineLocked(rec) {
 			continue
 		}
-		if rec.QoS == 0 {
+		if !rec.MayWait() {
 			d.dispatchQoS0Locked(rec)
 			continue
 		}

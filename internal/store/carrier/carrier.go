@@ -124,7 +124,7 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
 			return store.Record{
 				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: expires,
-				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Publisher: by,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: by,
 			}, nil
 		}
 	}

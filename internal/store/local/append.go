@@ -13,7 +13,7 @@ import (
 )
 
 // Append implements store.Log. It copies m into the pending batch, from which it is both written
-// and delivered. A QoS 0 message is written only if it is retained; see qos0.go.
+// and delivered. A QoS 0 message is written only if it is retained or queued; see qos0.go.
 func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	if m.Will {
 		s.appendWill(m, done, token)
@@ -41,13 +41,15 @@ func (s *Store) appendMessage(m *store.Message, done store.Completion, token uin
 // such message gets the answer that it would get alone.
 func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion, token uint64) (n int) {
 	size, inView := 0, 0
+	isUnwritten := func(m *store.Message) bool { return m.QoS == 0 && !s.opts.Queued.Has(m.Topic) }
+	bypassesLog := isUnwritten(&messages[0])
 	for ; n < len(messages); n++ {
 		m := &messages[n]
 		bound := recordSize(m)
 		isLarge := bound > min(maxSlabRecord, s.opts.MaxRecord)
 		// Each of these has its own rules for disk space, or is written although it has QoS 0.
 		isSpecial := m.Will || m.Birth || (m.QoS == 0 && m.Retain) || store.IsReservedTopic(m.Topic)
-		if isLarge || isSpecial {
+		if isLarge || isSpecial || isUnwritten(m) != bypassesLog {
 			break
 		}
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))
@@ -57,21 +59,30 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	// for all of it at once, and refuse publishes although the first messages fit.
 	switch {
 	case n < 2:
-	case messages[0].QoS == 0:
+	case bypassesLog:
 		if s.deliverInOrder(messages[:n]) == nil {
 			done.AppendedBatch(token, store.Position{Offset: -1}, n)
 			return n
 		}
-	case !s.ledger.Usage().Lacks(int64(size+2*inView)) && s.putBatch(messages[:n], size, inView, done, token) == nil:
-		return n
+	case s.ledger.Usage().Lacks(int64(size + 2*inView)):
+	case messages[0].QoS == 0:
+		if s.queueBatch(messages[:n], size) {
+			done.AppendedBatch(token, store.Position{Offset: -1}, n)
+			return n
+		}
+	default:
+		if _, err := s.putBatch(messages[:n], size, inView, done, token); err == nil {
+			return n
+		}
 	}
 
 	s.Append(&messages[0], done, token)
 	return 1
 }
 
-// putBatch is put for several messages. If it fails, it has added none of them.
-func (s *Store) putBatch(messages []store.Message, size, inView int, done store.BatchCompletion, token uint64) error {
+// putBatch is put for several messages, and returns the first offset. If it fails, it has added
+// none of them.
+func (s *Store) putBatch(messages []store.Message, size, inView int, done store.BatchCompletion, token uint64) (int64, error) {
 	if inView > 0 {
 		s.sawRetained.Store(true)
 	}
@@ -84,19 +95,19 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	c.isBatch = true
 	b, err := s.awaitRoomLocked(space.Ordinary, size, inView, &c)
 	if err != nil {
-		return err
+		return 0, err
 	}
 
 	first := s.assignOffsetsLocked(b, len(messages))
 	for i := range messages {
-		f := layOutMessage(&messages[i])
+		f := s.layOutPublished(&messages[i])
 		f.h.offset, f.h.time = first+int64(i), now
 		rec := b.allocate(int(f.h.size()))
 		f.write(rec, &messages[i], s.salt)
 		b.add(rec, nil, 0)
 		// A QoS 0 message must follow its publisher's last message, and a retained one also the
 		// retained messages of its topic.
-		if messages[i].Retain || i == len(messages)-1 {
+		if messages[i].QoS > 0 && (messages[i].Retain || i == len(messages)-1) {
 			s.noteEndLocked(&messages[i], f.h.offset+1)
 		}
 	}
@@ -104,7 +115,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
 	s.noteAppendLocked(done, len(messages))
-	return nil
+	return first, nil
 }
 
 // sizeInView returns how much the view keeps of m, whose record has the given size.
@@ -137,7 +148,7 @@ func (s *Store) write(m *store.Message, class space.Class, done store.Completion
 	if m.Retain {
 		s.sawRetained.Store(true)
 	}
-	f := layOutMessage(m)
+	f := s.layOutPublished(m)
 	return s.put(&f, m, class, done, token)
 }
 
@@ -162,6 +173,7 @@ func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class,
 	// Any other message is imported, or RoomToRetain has already checked its user's share.
 	if f.h.kind == kindMessage && !m.Birth {
 		c = s.chargeFor(m)
+		c.isQueued = f.h.isQueued
 	}
 	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n), &c)
 	if err != nil {

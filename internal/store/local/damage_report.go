@@ -236,7 +236,10 @@ func (d *DamageTracker) nameAffected() error {
 	}
 	snap := d.readView()
 	defer snap.Close() //nolint:errcheck // read-only
-	err := loss.EachAffected(snap, names.add)
+	var state viewState
+	err := loadKey(snap, keyState, state.decode)
+	loss.QueuesQoS0 = state.hasQueued
+	err = errors.Join(err, loss.EachAffected(snap, names.add))
 	d.log.Warn("sessions may be affected by the damage", "count", names.Count,
 		"sessions", strings.Join(names.Names[:min(len(names.Names), maxLoggedSessions)], ", "), "report", d.reportPath())
 	for _, name := range r.Sessions {

@@ -66,6 +66,7 @@ type charge struct {
 	// retained is the message if it has yet to be compared with the retained one of its topic.
 	retained *store.Message
 	replaces bool      // it adds no retained message, so only the user's backlog matters
+	isQueued bool      // it may become pending even at QoS 0
 	since    time.Time // when the write began to wait
 }
 
@@ -213,7 +214,7 @@ func (s *Store) compareRetained(c *charge) error {
 
 	deletes := len(m.Payload) == 0 && exists
 	c.replaces = len(m.Payload) == 0 || exists
-	c.applies = !deletes && (!c.replaces || m.QoS > 0)
+	c.applies = !deletes && (!c.replaces || m.QoS > 0 || c.isQueued)
 	return nil
 }
 

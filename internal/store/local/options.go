@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/fair"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Options configures Open. Only Dir is required.
@@ -56,6 +57,9 @@ type Options struct {
 	// LendBytes is the size of the largest payload that is lent to the sink, as described at
 	// store.Events.Records. With 0, the sink may keep every record.
 	LendBytes int
+
+	// Queued holds the topics whose messages are written, and wait for their readers, at any QoS.
+	Queued store.QueuedTopics
 
 	// Shares limits each user to its share of the retained messages and of the disk. It may be nil.
 	Shares *fair.Switch

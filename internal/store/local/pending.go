@@ -267,6 +267,7 @@ func (set *pendingSet) count(h *header, body []byte, now int64) (pending bool) {
 	}
 	set.sortClaims()
 	set.rec.Offset, set.rec.Topic, set.rec.Origin = h.offset, name, messageOrigin(h, body)
+	set.rec.Queued = h.isQueued
 	for _, in := range set.found {
 		pending = in.count(h, &set.rec) || pending
 	}

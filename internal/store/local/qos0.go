@@ -14,6 +14,9 @@ import (
 // instead. It delivers the copy right after that message, and the publisher continues
 // meanwhile. For example, "opening" gets offset 7, "open" is held until delivery reaches 8, and the
 // next QoS 1 message gets offset 8 and shares the sync with "opening".
+//
+// A retained or queued message is delivered in the same way, but is also written to the log. Nobody
+// waits for that. For a queued one, the delivery is its early copy; see store.Record.IsEarly.
 
 const (
 	// Beyond maxHeldBytes, a publisher waits for the disk, as it does when the batch is full.
@@ -53,6 +56,9 @@ func (s *Store) appendQoS0(m *store.Message) error {
 	if err := s.checkSize(m); err != nil {
 		return err
 	}
+	if s.opts.Queued.Has(m.Topic) && s.queueQoS0(m, s.classOfMessage(m)) {
+		return nil
+	}
 	if !m.Retain || s.hasNothingToClear(m) {
 		return s.deliverInOrder([]store.Message{*m})
 	}
@@ -60,11 +66,24 @@ func (s *Store) appendQoS0(m *store.Message) error {
 }
 
 func (s *Store) appendRetainedQoS0(m *store.Message, class space.Class) error {
+	f := layOutMessage(m.RetainedValue())
+	return s.appendWrittenQoS0(m, &f, m.RetainedValue(), class)
+}
+
+// appendWrittenQoS0 delivers m, and writes the message stored, whose layout is f.
+func (s *Store) appendWrittenQoS0(m *store.Message, f *messageLayout, stored *store.Message, class space.Class) error {
 	key := topicKey(m)
-	if held, err := s.writeRetainedQoS0(m, class, key); held || err != nil {
+	if held, err := s.writeQoS0(m, f, stored, class, key); held || err != nil {
 		return err
 	}
-	err := s.deliverDirect([]store.Message{*m})
+	var queuedAt int64
+	if f.h.isQueued {
+		queuedAt = f.h.offset
+	}
+	err := s.deliverDirect([]store.Message{*m}, queuedAt)
+	if !m.Retain {
+		return err
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,25 +92,27 @@ func (s *Store) appendRetainedQoS0(m *store.Message, class space.Class) error {
 	return err
 }
 
-// writeRetainedQoS0 writes and holds m in one step, so that the order of delivery matches the
-// log. maxHeldBytes does not apply, because the room in the batches limits these messages. If
-// it does not hold m, it lists it as a directDelivery.
-func (s *Store) writeRetainedQoS0(m *store.Message, class space.Class, key uint64) (held bool, err error) {
-	s.sawRetained.Store(true)
-	value := m.RetainedValue()
-	f := layOutMessage(value)
-	s.preparePut(&f, value)
+// writeQoS0 writes and holds m in one step, so that the order of delivery matches the log.
+// maxHeldBytes does not apply, because the room in the batches limits these messages. If it does
+// not hold a retained message, it lists it as a directDelivery.
+func (s *Store) writeQoS0(m *store.Message, f *messageLayout, stored *store.Message, class space.Class, key uint64) (held bool, err error) {
+	if m.Retain {
+		s.sawRetained.Store(true)
+	}
+	s.preparePut(f, stored)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.putLocked(&f, value, class, nil, 0); err != nil {
+	if err := s.putLocked(f, stored, class, nil, 0); err != nil {
 		return false, err
 	}
 
 	end := s.findEndLocked(m)
-	followsDirect := slices.ContainsFunc(s.held.direct, func(d directDelivery) bool { return d.key == key })
+	followsDirect := m.Retain && slices.ContainsFunc(s.held.direct, func(d directDelivery) bool { return d.key == key })
 	if end <= s.delivered.Load() && !followsDirect {
-		s.held.direct = append(s.held.direct, directDelivery{key, f.h.offset})
+		if m.Retain {
+			s.held.direct = append(s.held.direct, directDelivery{key, f.h.offset})
+		}
 		return false, nil
 	}
 
@@ -102,11 +123,11 @@ func (s *Store) writeRetainedQoS0(m *store.Message, class space.Class, key uint6
 		end = f.h.offset + 1
 	}
 	s.noteEndLocked(m, end)
-	s.holdLocked(m, end, f.h.offset, 0)
+	s.holdLocked(m, end, store.Record{Order: store.Order{LogOffset: f.h.offset}, Queued: f.h.isQueued})
 	return true, nil
 }
 
-// deliverInOrder delivers or holds QoS 0 messages of one publisher that are not retained.
+// deliverInOrder delivers or holds QoS 0 messages of one publisher that are not written.
 func (s *Store) deliverInOrder(messages []store.Message) error {
 	if s.mayHaveUndelivered(&messages[0]) {
 		if s.hold(messages) {
@@ -116,7 +137,7 @@ func (s *Store) deliverInOrder(messages []store.Message) error {
 			return err
 		}
 	}
-	return s.deliverDirect(messages)
+	return s.deliverDirect(messages, 0)
 }
 
 // hold holds all of the messages or none, and reports which.
@@ -140,7 +161,7 @@ func (s *Store) hold(messages []store.Message) bool {
 		next = e.NextSubscription()
 	}
 	for i := range messages {
-		s.holdLocked(&messages[i], end, s.tail.Load(), next)
+		s.holdLocked(&messages[i], end, store.Record{Order: store.Order{LogOffset: s.tail.Load()}, NextSubscription: next})
 	}
 	return true
 }
@@ -149,11 +170,11 @@ func heldSize(topic string, payload, forward []byte) int {
 	return heldOverhead + len(topic) + len(payload) + len(forward)
 }
 
-// holdLocked holds m until delivery reaches end. See store.Record for the other parameters.
-func (s *Store) holdLocked(m *store.Message, end, publishedAt int64, nextSubscription uint64) {
-	h := heldMessage{end: end, rec: store.Record{NextSubscription: nextSubscription}}
+// holdLocked holds m until delivery reaches end. rec has the fields that do not come from m.
+func (s *Store) holdLocked(m *store.Message, end int64, rec store.Record) {
+	h := heldMessage{end: end, rec: rec}
 	setUnwritten(&h.rec, m)
-	h.rec.Payload, h.rec.Forward, h.rec.Order.LogOffset = s.held.copies.copy(m.Payload), s.held.copies.copy(m.Forward), publishedAt
+	h.rec.Payload, h.rec.Forward = s.held.copies.copy(m.Payload), s.held.copies.copy(m.Forward)
 	s.held.waiting = append(s.held.waiting, h)
 	s.held.bytes += heldSize(m.Topic, m.Payload, m.Forward)
 	if b := s.pending; s.opts.CommitDelay > 0 && len(b.items) > 0 && end > b.first {

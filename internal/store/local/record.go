@@ -37,6 +37,8 @@ import (
 // consists of the client ID and the user, each preceded by its length as a varint. A record with a
 // publisher omits the origin if that is the hash of the client ID.
 //
+// The bit kindIsQueued of the kind is store.Record.Queued. Only such a message can have QoS 0.
+//
 // A will message stores the will's number in place of the packet ID (wills.go). Older versions
 // wrote 0 there.
 const (
@@ -51,7 +53,8 @@ const (
 
 	kindHasPublisher byte = 0x80 // since segment version 3
 	kindNotRetained  byte = 0x40 // see store.Message.NotRetained; since segment version 4
-	kindBits              = kindHasPublisher | kindNotRetained
+	kindIsQueued     byte = 0x20 // since segment version 4
+	kindBits              = kindHasPublisher | kindNotRetained | kindIsQueued
 
 	noWatermark = math.MaxUint32 // the lag of a record without a sync watermark
 )
@@ -89,7 +92,7 @@ type header struct {
 	flags    byte
 	topicLen uint16
 
-	hasPublisher, notRetained bool
+	hasPublisher, notRetained, isQueued bool
 }
 
 // size returns the size of the whole record in bytes.
@@ -106,6 +109,9 @@ func (h *header) put(dst []byte, salt uint32) {
 	dst[offKind], dst[offFlags] = h.kind, h.flags
 	if h.hasPublisher {
 		dst[offKind] |= kindHasPublisher
+	}
+	if h.isQueued {
+		dst[offKind] |= kindIsQueued
 	}
 	if h.notRetained {
 		dst[offKind] |= kindNotRetained
@@ -134,6 +140,7 @@ func (h *header) decode(b []byte) {
 	h.bodyCRC, h.length, h.lag = le.Uint32(b[4:]), le.Uint32(b[8:]), le.Uint32(b[offLag:])
 	h.offset, h.time = int64(le.Uint64(b[offOffset:])), int64(le.Uint64(b[offTime:]))
 	h.kind, h.hasPublisher, h.notRetained = b[offKind]&^kindBits, b[offKind]&kindHasPublisher != 0, b[offKind]&kindNotRetained != 0
+	h.isQueued = b[offKind]&kindIsQueued != 0
 	h.flags, h.topicLen = b[offFlags], le.Uint16(b[offTopicLen:])
 }
 
@@ -246,7 +253,7 @@ func appendOwnMessage(dst []store.Record, h *header, body []byte) []store.Record
 func decodeMessage(rec *store.Record, h *header, b []byte) (client string, packetID uint16, ok bool) {
 	le := binary.LittleEndian
 	rec.Offset, rec.QoS, rec.Retain, rec.Order.Time = h.offset, h.flags&flagQoS, h.flags&flagRetain != 0, h.time
-	rec.NotRetained = h.notRetained
+	rec.NotRetained, rec.Queued, rec.HasEarlyCopy = h.notRetained, h.isQueued, h.isQueued && rec.QoS == 0
 	if len(b) < fixedSize(h.flags) {
 		return "", 0, false
 	}

@@ -150,7 +150,7 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 		}
 		for i := range recs {
 			if recs[i].QoS == 0 {
-				recs[i].Offset = -1 // QoS 0 messages are delivered without an offset
+				recs[i].Offset, recs[i].Queued, recs[i].HasEarlyCopy = -1, false, false // QoS 0 messages are delivered without an offset
 			}
 		}
 		return recs, next, nil

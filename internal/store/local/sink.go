@@ -102,8 +102,9 @@ func setUnwritten(r *store.Record, m *store.Message) {
 	r.NotRetained = m.NotRetained
 }
 
-// deliverDirect passes QoS 0 messages straight to the sink, bypassing the log.
-func (s *Store) deliverDirect(messages []store.Message) error {
+// deliverDirect passes QoS 0 messages straight to the sink, bypassing the log. If they are queued,
+// queuedAt is the offset of the first one's record, and otherwise 0.
+func (s *Store) deliverDirect(messages []store.Message, queuedAt int64) error {
 	if !s.users.enter() {
 		return store.ErrClosed
 	}
@@ -118,6 +119,9 @@ func (s *Store) deliverDirect(messages []store.Message) error {
 	for i := range messages {
 		m, r := &messages[i], &d.records[i]
 		setUnwritten(r, m)
+		if queuedAt > 0 {
+			r.Queued, r.Order.LogOffset = true, queuedAt+int64(i)
+		}
 		if !s.lends(len(m.Payload)) {
 			r.Payload, r.Forward = d.copy(m.Payload), d.copy(m.Forward)
 		}

@@ -23,6 +23,7 @@ type Stats struct {
 	Kept         int64     // pending messages that were kept from deleted segments
 	KeptBytes    int64     // total size of the kept messages
 	Lost         int64     // pending messages that were deleted to free space
+	NotQueued    int64     // QoS 0 messages of Options.Queued for which there was no space
 	Damaged      int64     // records that were lost to damage; a lower bound
 	DiskFree     int64     // free bytes, measured at most a second ago
 	DiskReserve  int64     // 0, like DiskFree, if the free space is unknown
@@ -40,7 +41,7 @@ type Stats struct {
 type counters struct {
 	appends, syncs, batches        *histogram
 	written, dropped, droppedBytes atomic.Int64
-	freed, lost                    atomic.Int64
+	freed, lost, notQueued         atomic.Int64
 }
 
 func newCounters() counters {
@@ -52,7 +53,7 @@ func (s *Store) Stats() Stats {
 	segs := *s.segs.Load()
 	st := Stats{
 		Appends: s.stats.appends.snapshot(), Syncs: s.stats.syncs.snapshot(), Batches: s.stats.batches.snapshot(),
-		Written: s.stats.written.Load(), Waits: s.waits.Load(),
+		Written: s.stats.written.Load(), NotQueued: s.stats.notQueued.Load(), Waits: s.waits.Load(),
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: s.clock.ToWall(segs[0].created),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,

@@ -186,8 +186,7 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 		from := max(cursor, offsetIn(start, 0))
 		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
 		case shared:
-		// QoS 0 is only delivered live, so it has no backlog.
-		case sub.QoS == 0 || from >= v.end || !v.topics.mayMatch(sub.Filter):
+		case (sub.QoS == 0 && !v.s.view.hasQueued.Load()) || from >= v.end || !v.topics.mayMatch(sub.Filter):
 			v.subscribe(h, from, nil)
 		case events.Narrow == nil:
 			v.subscribe(h, from, nil, sub.Filter)

@@ -150,6 +150,10 @@ func (t *txn) at(h *header) *view.Record {
 // message applies the side effects of a message: retaining it, removing the will that it publishes,
 // or recording its QoS 2 packet ID.
 func (t *txn) message(h *header, body []byte) error {
+	if h.isQueued && !t.state.hasQueued {
+		t.state.hasQueued = true
+		t.writeOnly() // makes commit store the state
+	}
 	if h.flags&flagRetain != 0 {
 		if err := t.retain(h, body); err != nil {
 			return err

@@ -25,6 +25,7 @@ type sessionView struct {
 	quota retaindb.Quota
 
 	retained, retainedBytes atomic.Int64 // copies of the state fields for other goroutines
+	hasQueued               atomic.Bool  // likewise
 
 	// marks is the index entry of the last block of the log. Only the updating goroutine uses it.
 	marks marks
@@ -51,6 +52,8 @@ type viewState struct {
 	sessions int64
 
 	retained, retainedBytes int64 // number of retained messages and their size in the view
+
+	hasQueued bool // some message has had store.Record.Queued; omitted if false
 }
 
 func (v viewState) appendTo(b []byte) []byte {
@@ -59,13 +62,18 @@ func (v viewState) appendTo(b []byte) []byte {
 	b = binary.AppendVarint(b, v.run)
 	b = binary.AppendVarint(b, v.sessions)
 	b = binary.AppendVarint(b, v.retained)
-	return binary.AppendVarint(b, v.retainedBytes)
+	b = binary.AppendVarint(b, v.retainedBytes)
+	if v.hasQueued {
+		b = append(b, 1)
+	}
+	return b
 }
 
 func (v *viewState) decode(b []byte) error {
 	d := view.Decoder{B: b}
 	v.next, v.durable, v.run, v.sessions = d.Int(), d.Int(), d.Int(), d.Int()
 	v.retained, v.retainedBytes = d.Int(), d.Int()
+	v.hasQueued = len(d.B) > 0
 	return d.Err
 }
 
@@ -134,6 +142,7 @@ func loadKey(db pebble.Reader, key byte, decode func([]byte) error) error {
 func (v *sessionView) publish() {
 	v.retained.Store(v.state.retained)
 	v.retainedBytes.Store(v.state.retainedBytes)
+	v.hasQueued.Store(v.state.hasQueued)
 	v.written.Store(v.state.next)
 }
 

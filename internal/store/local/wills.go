@@ -57,11 +57,12 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	}
 	// Another retained message of the topic may have been delivered during that sync. Writing the
 	// will again keeps the log in the order of delivery. On a full disk, the first record must do.
-	if m.Retain && s.appendRetainedQoS0(&msg, space.Favored) == nil {
+	isQueued := s.opts.Queued.Has(m.Topic) && s.queueQoS0(&msg, space.Favored)
+	if isQueued || (m.Retain && s.appendRetainedQoS0(&msg, space.Favored) == nil) {
 		completeUnwritten(done, token, nil)
 		return
 	}
-	completeUnwritten(done, token, s.deliverDirect([]store.Message{msg}))
+	completeUnwritten(done, token, s.deliverDirect([]store.Message{msg}, 0))
 }
 
 // prepareQoS0Will waits for the messages that m must follow, and writes m if it is retained.
@@ -69,7 +70,9 @@ func (s *Store) prepareQoS0Will(m *store.Message) error {
 	if err := cmp.Or(s.checkSize(m), s.awaitEarlier(m)); err != nil || !m.Retain {
 		return err
 	}
-	return s.write(m.RetainedValue(), space.Favored, nil, 0)
+	s.sawRetained.Store(true)
+	f := layOutMessage(m.RetainedValue()) // never queued, because its second record is
+	return s.put(&f, m.RetainedValue(), space.Favored, nil, 0)
 }
 
 // EarlierWills implements store.Sessions.

@@ -20,6 +20,9 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	s.appendTo(nil, m, done, token)
 }
 
+// QueuesQoS0 implements store.Log.
+func (s *Store) QueuesQoS0() bool { return s.source.QueuesQoS0() }
+
 // NewSequence implements store.Delays.
 func (s *Store) NewSequence() store.AppendFunc {
 	seq := new(sessions.Sequence)
@@ -62,7 +65,7 @@ func (s *Store) appendTo(seq *sessions.Sequence, m *store.Message, done store.Co
 // CheckWill implements store.WillChecker. A will is small, but its properties can grow sixfold when
 // they are encoded. The producer's encoder is not used, because it would also assign LMQs.
 func (s *Store) CheckWill(m *store.Message) error {
-	e := codec.Encoder{TagRules: s.opts.TagRules, Apsara: s.opts.Apsara}
+	e := codec.Encoder{TagRules: s.opts.TagRules, Apsara: s.opts.Apsara, Queued: s.opts.Queued}
 	if _, err := e.Encode(m, s.node, []byte(codec.WillKey("", 0))); err != nil {
 		return err
 	}

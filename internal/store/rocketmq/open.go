@@ -120,8 +120,10 @@ func (s *Store) build() {
 			return s.java.AddLMQs(e, topic, out)
 		},
 		SelectQueue: s.registry.SelectQueue, Pulse: func() *pulse.Pulse { return s.Pulse() }, TagRules: o.TagRules, Apsara: o.Apsara,
+		Queued: o.Queued,
 	})
 	s.source = consume.New(consume.Options{
+		Queued:  o.Queued,
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
 		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic,

@@ -55,6 +55,8 @@ type Options struct {
 	TagRules []store.TagRule
 	// Apsara adds the properties of ApsaraMQ for MQTT to each message.
 	Apsara bool
+	// Queued holds the topics whose messages wait for their readers at any QoS [none].
+	Queued store.QueuedTopics
 	// Group is the consumer group of all pulls [cluster.PullGroup].
 	Group string
 	// Cluster is the name of the RocketMQ cluster to use [all registered brokers].

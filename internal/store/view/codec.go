@@ -243,7 +243,7 @@ func bit(set bool, v uint64) uint64 {
 // written, even if the kind of change does not use it.
 func AppendChange(b []byte, c *store.Change) []byte {
 	b = append(b, byte(c.Kind))
-	b = binary.AppendUvarint(b, bit(c.Clean, 1)|bit(c.Follows, 2)|bit(c.Stops, 4)|bit(c.Ordered != nil, 8))
+	b = binary.AppendUvarint(b, bit(c.Clean, 1)|bit(c.Follows, 2)|bit(c.Stops, 4)|bit(c.Ordered != nil, 8)|bit(len(c.SentEarly) > 0, 16))
 	b = AppendString(b, c.Client)
 	b = AppendString(b, c.Principal)
 	b = binary.AppendUvarint(b, uint64(c.Expiry))
@@ -256,6 +256,9 @@ func AppendChange(b []byte, c *store.Change) []byte {
 	b = AppendWill(b, c.Will)
 	b = binary.AppendVarint(b, c.WillAt)
 	b = AppendPositions(b, c.SentUpTo)
+	if len(c.SentEarly) > 0 {
+		b = AppendPositions(b, c.SentEarly)
+	}
 	b = appendIntent(b, &c.Intent)
 	return AppendOrderedProgress(AppendBytes(b, c.Value), c.Ordered)
 }
@@ -276,6 +279,9 @@ func ParseChange(body []byte) (c store.Change, err error) {
 	c.Inflight = d.inflight()
 	c.Outstanding = d.Positions()
 	c.Will, c.WillAt, c.SentUpTo = d.Will(), d.Int(), d.Positions()
+	if f&16 != 0 {
+		c.SentEarly = d.Positions()
+	}
 	c.Intent, c.Value = d.intent(), d.Bytes()
 	if f&8 != 0 {
 		c.Ordered = d.OrderedProgress()

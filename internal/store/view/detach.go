@@ -13,7 +13,7 @@ func (t *Txn) detach(c *store.Change, head *Head) error {
 	if err := t.scheduleWill(c.Client, head, c.WillAt); err != nil {
 		return err
 	}
-	p := progress{cursor: c.Cursor, sentUpTo: c.SentUpTo, inflight: c.Inflight}
+	p := progress{cursor: c.Cursor, sentUpTo: c.SentUpTo, sentEarly: c.SentEarly, inflight: c.Inflight}
 	if err := t.putProgress(c.Client, &p); err != nil {
 		return err
 	}

@@ -127,7 +127,21 @@ func (t *Txn) groupProgress(c *store.Change) error {
 	if err := t.PruneQoS2Started(filter, OrFinished(below, c.Ordered), g.outstanding); err != nil {
 		return err
 	}
+	if err := t.putSentEarly(filter, c.SentEarly); err != nil {
+		return err
+	}
 	return t.putGroup(filter, g)
+}
+
+func (t *Txn) putSentEarly(filter string, sent []store.Position) error {
+	key := groupKey(filter, partEarly)
+	if len(sent) > 0 {
+		return t.Set(key, AppendPositions(nil, sent))
+	}
+	if exists, err := t.Has(key); err != nil || !exists {
+		return err
+	}
+	return t.Delete(key)
 }
 
 // PruneQoS2Started deletes a group's records of started QoS 2 deliveries for messages that will

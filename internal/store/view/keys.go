@@ -13,7 +13,8 @@ import (
 //	"s" client part   a session; part is 0 head, 1 progress, 2 subscription,
 //	                  3 received packet ID, 4 outgoing QoS 2 message, 5 Sent2 of a queue,
 //	                  6 will, 7 pending intent
-//	"g" filter part   a group; part is 0 head, 1 member, 2 started QoS 2 delivery
+//	"g" filter part   a group; part is 0 head, 1 member, 2 started QoS 2 delivery,
+//	                  3 messages that were sent early
 //	"e" time client   index of sessions by expiry time
 //	"w" time client   index of wills by due time
 //	"k" run client    index of connected sessions by run
@@ -41,6 +42,7 @@ const (
 	partPending  byte = 7
 	partMember   byte = 1
 	partStarted  byte = 2
+	partEarly    byte = 3
 )
 
 // namePrefix appends the common prefix of all keys of one session or group to b.

@@ -63,6 +63,10 @@ func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 			return store.ErrCorrupt
 		}
 		g.QoS2Started = append(g.QoS2Started, p)
+	case partEarly:
+		d := Decoder{B: value}
+		g.SentEarly = d.Positions()
+		return d.end()
 	default:
 		return store.ErrCorrupt
 	}

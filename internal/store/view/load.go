@@ -109,7 +109,7 @@ func (w *sessionState) load() *store.Session {
 	out, h, p := &w.session, &w.head, &w.progress
 	out.Principal, out.Expiry, out.ExpiresAt = h.Principal, h.Expiry, h.ExpiresAt
 	out.Connected, out.Stopped, out.Created, out.WillAt = h.Connected, h.Stopped, h.Created, h.WillDue
-	out.Cursor, out.Follows, out.SentUpTo = p.cursor, p.follows, p.sentUpTo
+	out.Cursor, out.Follows, out.SentUpTo, out.SentEarly = p.cursor, p.follows, p.sentUpTo, p.sentEarly
 	out.Inflight = w.inflight()
 	return out
 }

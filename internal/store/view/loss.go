@@ -15,6 +15,7 @@ type Loss struct {
 	MessagesBelow int64 // the offset after the last lost message, or 0
 	// ChangesFrom is the first lost offset that the view does not reflect, or math.MaxInt64.
 	ChangesFrom int64
+	QueuesQoS0  bool // see store.Log
 }
 
 // EachAffected calls f for the sessions and groups that may have lost a message or a change.
@@ -52,10 +53,9 @@ func (l Loss) isBehind(at []store.Position) bool {
 func (l Loss) mayHaveLostMessage(s *store.Session) bool {
 	ended := s.Ended()
 	for sub := range s.Filters() {
-		// A backlog begins at the cursor or at the subscription's start, whichever is later. QoS 0
-		// has no backlog.
+		// A backlog begins at the cursor or at the subscription's start, whichever is later.
 		start, _ := ended.BacklogStart(sub.Start, sub.Since)
-		if sub.QoS > 0 && l.isBehind(s.Cursor) && l.isBehind(start) {
+		if (sub.QoS > 0 || l.QueuesQoS0) && l.isBehind(s.Cursor) && l.isBehind(start) {
 			return true
 		}
 	}

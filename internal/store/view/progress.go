@@ -15,21 +15,30 @@ type progress struct {
 	follows  bool
 	at       int64 // offset of the change; only later checkpoints apply
 	inflight []store.Inflight
+
+	sentEarly []store.Position // from the last Detach; omitted if empty
 }
 
 func (p *progress) encode(b []byte) []byte {
-	b = binary.AppendUvarint(b, bit(p.follows, 1))
+	b = binary.AppendUvarint(b, bit(p.follows, 1)|bit(len(p.sentEarly) > 0, 2))
 	b = binary.AppendVarint(b, p.at)
 	b = AppendPositions(b, p.cursor)
 	b = AppendPositions(b, p.sentUpTo)
+	if len(p.sentEarly) > 0 {
+		b = AppendPositions(b, p.sentEarly)
+	}
 	return appendInflight(b, p.inflight)
 }
 
 func (p *progress) read(d *Decoder) {
-	p.follows = d.Uint()&1 != 0
+	flags := d.Uint()
+	p.follows = flags&1 != 0
 	p.at = d.Int()
 	p.cursor = d.Positions()
 	p.sentUpTo = d.Positions()
+	if flags&2 != 0 {
+		p.sentEarly = d.Positions()
+	}
 	p.inflight = d.inflight()
 }
 

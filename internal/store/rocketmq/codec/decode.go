@@ -48,6 +48,8 @@ type Decoded struct {
 // buffers of at most 64 KiB.
 type Decoder struct {
 	TopicPrefix string // the namespace part of the RocketMQ topics' names
+	// Queued applies to the messages of Java proxies and applications, which carry no mark.
+	Queued store.QueuedTopics
 
 	bodies    *message.Decompressor
 	topics    [internSize]string // indexed by hash; a colliding topic replaces the previous one
@@ -112,6 +114,7 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 		s.Record.Retain, s.Record.NotRetained = true, true
 	}
 	s.Record.Will = s.Record.Publisher.Client != "" && isWillKey(f.key, s.Record.Origin)
+	s.Record.Queued = f.queued != nil || (!s.FromNode && d.Queued.Has(name))
 	if f.after != nil {
 		s.After, s.Resent = ParseResentAfter(f.after)
 	}
@@ -132,7 +135,7 @@ func (d *Decoder) TopicOf(m *message.Message) string {
 type fields struct {
 	key, node, appTopic, topic, topic64, ext, qos, empty []byte
 	dispatch                                             []byte
-	from, expires, interval, retain, after               []byte
+	from, expires, interval, retain, after, queued       []byte
 	format, content, content64, response, response64     []byte
 	correlation, correlation64, user                     []byte
 	client, client64, userName, userName64               []byte
@@ -187,6 +190,8 @@ func (f *fields) field(name []byte) *[]byte {
 		return &f.expires
 	case propRetain:
 		return &f.retain
+	case propQueued:
+		return &f.queued
 	case PropResentAfter:
 		return &f.after
 	}

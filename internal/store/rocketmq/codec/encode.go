@@ -53,6 +53,7 @@ import (
 //	mqttUser     the publisher's authenticated user name; absent if there is none
 //	mqttExpires  expiry time in Unix milliseconds; absent if the message never expires
 //	mqttRetain   1; absent if RETAIN is not set
+//	mqttQueued   1 for store.Record.Queued; otherwise absent
 //	mqttAfter    set on a resend whose earlier attempt had an unknown outcome; a broker offset
 //	             and a time in Unix milliseconds, see ResentAfter
 //
@@ -87,6 +88,7 @@ const (
 	propFrom        = "mqttFrom"
 	propExpires     = "mqttExpires"
 	propRetain      = "mqttRetain"
+	propQueued      = "mqttQueued"
 	PropResentAfter = "mqttAfter"
 	propAppTopic    = "mqttTopic"
 
@@ -136,6 +138,7 @@ type Encoded struct {
 type Encoder struct {
 	TagRules []store.TagRule // the first one that matches a message applies
 	Apsara   bool            // whether to add the properties in apsara.go
+	Queued   store.QueuedTopics
 
 	props     []byte
 	scratch   []byte // buffer for one property value
@@ -171,9 +174,12 @@ func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, er
 	if e.Apsara {
 		e.putApsara(m)
 	}
-	// The expiry shares the publisher's room, because maxMessageExpiry adds it to wills and delayed
-	// messages after their size has been accepted.
+	// The expiry and the mark share the publisher's room, because settings add them to wills and
+	// delayed messages after their size has been accepted.
 	size := len(e.props) - expirySize
+	if e.Queued.Has(m.Topic) {
+		putPlain(e, propQueued, "1")
+	}
 	e.putPublisher(m.Publisher)
 	size = max(size, len(e.props)-publisherRoom)
 	switch {

@@ -96,9 +96,9 @@ func (s *Source) findAwaited(topics []string) map[string]bool {
 	}
 
 	s.opts.EachSubscription(func(sub *store.Subscription) (more bool) {
-		// A group has its own cursor, and QoS 0 subscriptions do not catch up.
+		// A group has its own cursor.
 		_, _, isShared, _ := topic.ParseShare(sub.Filter)
-		catchesUp := !isShared && sub.QoS > 0
+		catchesUp := !isShared && (sub.QoS > 0 || s.QueuesQoS0())
 		if !catchesUp || sub.Filter == store.P2P || !isSelective(sub.Filter) {
 			return true
 		}

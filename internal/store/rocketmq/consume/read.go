@@ -74,7 +74,7 @@ func (s *Source) GetDecoder() *codec.Decoder {
 		return d
 	}
 	d := codec.NewDecoder()
-	d.TopicPrefix = s.cluster.Client.FullName("")
+	d.TopicPrefix, d.Queued = s.cluster.Client.FullName(""), s.opts.Queued
 	return d
 }
 

@@ -41,6 +41,7 @@ type Options struct {
 	Stats    *Stats
 	Logger   *slog.Logger // used for errors of the topic index
 	Clock    func() time.Time
+	Queued   store.QueuedTopics
 
 	QueueFailover time.Duration // see rocketmq.Options
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
@@ -91,6 +92,9 @@ func (s *Source) HasTrailingSlashes() bool { return s.trailingSlashes.Load() }
 
 // Subscribed returns the topics that are being tailed, including those that do not exist yet.
 func (s *Source) Subscribed() []string { return s.tail.subscribed() }
+
+// QueuesQoS0 implements store.Log.
+func (s *Source) QueuesQoS0() bool { return !s.opts.Queued.IsEmpty() }
 
 // PutDecoder returns a decoder from GetDecoder to the pool.
 func (s *Source) PutDecoder(d *codec.Decoder) { s.decoders.Put(d) }

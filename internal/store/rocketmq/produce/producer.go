@@ -55,6 +55,7 @@ type Options struct {
 	Monotonic func() time.Time
 	TagRules  []store.TagRule
 	Apsara    bool // see codec.Encoder
+	Queued    store.QueuedTopics
 
 	QueueFailover   time.Duration // how long a failed message keeps being resent
 	MaxBatchBytes   int           // maximum size of one request
@@ -92,7 +93,9 @@ func New(o Options) *Producer {
 	p := &Producer{opts: o, cluster: o.Cluster, logs: o.Logs, stats: o.Stats, began: o.Monotonic()}
 	p.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	p.barrier.init(o.Cluster.BeforeWait)
-	p.scratches.New = func() any { return &scratch{enc: codec.Encoder{TagRules: o.TagRules, Apsara: o.Apsara}} }
+	p.scratches.New = func() any {
+		return &scratch{enc: codec.Encoder{TagRules: o.TagRules, Apsara: o.Apsara, Queued: o.Queued}}
+	}
 	p.batches.New = func() any { return newBatch() }
 	return p
 }

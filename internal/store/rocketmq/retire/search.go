@@ -147,7 +147,7 @@ func (s *search) hasMessage(q *heldQueue, from int64, query *store.Query, wants 
 			s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
 		case err != nil:
 			s.fail(err)
-		case rec.QoS > 0 && (rec.Expires == 0 || rec.Expires >= s.now) && (wants == nil || wants(rec)):
+		case rec.MayWait() && (rec.Expires == 0 || rec.Expires >= s.now) && (wants == nil || wants(rec)):
 			return true
 		}
 	}
