@@ -182,8 +182,11 @@ func (r *relay) keepAside(m *message) {
 	r.outbox.aside.messages = append(r.outbox.aside.messages, m)
 
 	// The position is saved, so that the message does not block the queue again after a restart. A
-	// copy of a retained message has none, because it does not come from the session.
-	if !m.own {
+	// copy of a retained message has none, because it does not come from the session, so the mirror
+	// has to remember it.
+	if m.own {
+		r.retained.lost(m)
+	} else {
 		m.at = r.Session.Position(m.PacketID)
 		r.asideAt[m.at], r.sessions.changed = true, true
 	}

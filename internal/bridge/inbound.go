@@ -168,6 +168,9 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	name, mapped := r.in.translate(source)
 	switch {
 	case truncated:
+		if p.Retain && mapped {
+			r.clearStale(name, false)
+		}
 		r.dropIncoming(consumer.DropTooLarge, source, "the packet exceeds maxPacketSizeInByte")
 		return false
 	case r.isEcho(source, p.Payload):
@@ -184,12 +187,10 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	if p.Retain && !r.retained.incoming(p, name) {
 		return false
 	}
-	retains := p.Retain
-	fault := r.Session.Admit(p, name)
-	if retains && (fault != nil || !p.Retain) {
-		r.retained.notRetained(name)
-	}
-	if fault != nil {
+	if fault := r.Session.Admit(p, name); fault != nil {
+		if p.Retain {
+			r.clearStale(name, true)
+		}
 		r.dropIncoming(consumer.DropRefused, source, fault.Reason)
 		return false
 	}
@@ -202,6 +203,12 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.Counters.Received.Add(1)
 	}
 	return true
+}
+
+// clearStale is called for an incoming retained message that is dropped; see retainedSync.dropped.
+func (r *relay) clearStale(name string, wins bool) {
+	r.awaitChanges(name, maps.Keys(r.inbox.retained))
+	r.retained.dropped(name, wins)
 }
 
 // awaitChanges waits until the store has accepted or refused each of the given incoming packets

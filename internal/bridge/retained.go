@@ -130,11 +130,15 @@ func (s *retainedSync) incoming(p *mqtt.Publish, name string) (deliver bool) {
 	return action != mirror.Ignore
 }
 
-// notRetained is called if this broker cannot retain an incoming value. The older value that it
-// keeps must not pass for a later change.
-func (s *retainedSync) notRetained(name string) {
-	if rec, err := s.findRetained(name); err != nil || len(rec.Payload) > 0 {
-		s.mirror.Forget(name)
+// dropped clears the local value that an incoming one would have replaced. Unless the mirror has
+// decided that the incoming value wins, that is certain only for a value that came in too.
+func (s *retainedSync) dropped(name string, wins bool) {
+	rec, err := s.findRetained(name)
+	if err == nil && (len(rec.Payload) == 0 || (!wins && !s.store.IsIncoming(rec))) {
+		return
+	}
+	if err != nil || s.store.RestoreRetained(&store.Message{Topic: name, QoS: 1, Retain: true}) != nil {
+		s.mirror.Forget(name) // the older value must not pass for a later change
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 //     recalledValues to handleRecalled.
 //   - For a connection: connected, subscribed, probeAcknowledged and disconnected. It chooses the
 //     first subscriptions with isStale, hasUnreleasedChange and requestSnapshot.
-//   - For an incoming change: incoming, and after a failure notRetained or notStored.
+//   - For an incoming change: incoming, and after a failure dropped or notStored.
 //   - For an outgoing change: outgoing, then resolveCrossing and waitsForSnapshot before it is
 //     sent, then accepted, lost or refused, and finally endChange.
 //   - For one that takes another way: skipped, reordered, refillCopy and beginChange.
