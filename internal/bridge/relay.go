@@ -270,7 +270,7 @@ func (r *relay) takeLocal() {
 	r.taken = r.Session.Take(r.taken)
 	if n := r.Session.Queue.TakeExcess(); n > 0 {
 		r.Counters.Dropped[consumer.DropQueueLimit].Add(n)
-		r.LogDrop("out", "", fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
+		r.LogDrops(n, fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
 	}
 	for name := range r.Session.TakeMissed() {
 		r.retained.skipped(name)

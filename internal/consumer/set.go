@@ -51,6 +51,9 @@ type Options struct {
 	Log       *slog.Logger
 	// Isolated, if set, returns an error while this node is out of contact with its cluster.
 	Isolated func() error
+	// Limits, if set, lists what can drop the backlog of a bridge or webhook with the given
+	// MaxQueued. It must not block.
+	Limits func(name string, maxQueued int) []Limit
 	// Dial, if set, replaces the TCP dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
@@ -167,7 +170,9 @@ func (s *Set) Status() (all []Status) {
 		return nil
 	}
 	for _, sv := range *s.configured.Load() {
-		all = append(all, sv.status())
+		status := sv.status()
+		sv.limitUse.Load().addTo(status.Problems)
+		all = append(all, status)
 	}
 	return all
 }

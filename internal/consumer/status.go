@@ -169,6 +169,16 @@ func Shorten(s string) string { return fmt.Sprintf("%.500s", s) }
 // LogDrop reports a message that is lost although both sides are reachable.
 func (m *Monitor) LogDrop(direction, topic, reason string) {
 	m.Log.Warn("bridge dropped a message", "bridge", m.about.Name, "direction", direction, "topic", topic, "reason", reason)
+	m.noteDrop(reason)
+}
+
+// LogDrops is LogDrop for outgoing messages that were not read, so that their topics are unknown.
+func (m *Monitor) LogDrops(count int64, reason string) {
+	m.Log.Warn("bridge dropped a message", "bridge", m.about.Name, "direction", "out", "count", count, "reason", reason)
+	m.noteDrop(reason)
+}
+
+func (m *Monitor) noteDrop(reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.condition.lastDrop, m.condition.droppedAt = Shorten(reason), time.Now()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -56,6 +58,7 @@ type supervisor struct {
 	tried    chan struct{} // closed after the first attempt to attach
 	firstErr error         // of that attempt
 	stopped  chan struct{}
+	limitUse atomic.Pointer[limitUse] // nil unless the consumer is waiting and has limits
 }
 
 // newSupervisor returns a supervisor whose run method must be called.
@@ -75,6 +78,12 @@ func (s *Set) newSupervisor(ctx context.Context, spec Spec, n *Counters) *superv
 func (sv *supervisor) run(wait func()) {
 	defer close(sv.stopped)
 	defer sv.withdraw()
+	if sv.opts.Limits != nil && sv.about.kind() != store.KindProgram {
+		var watcher sync.WaitGroup
+		watcher.Go(sv.watchBacklog)
+		defer watcher.Wait()
+	}
+
 	a, err := sv.attach()
 	sv.firstErr = err
 	close(sv.tried)
@@ -132,7 +141,7 @@ func (sv *supervisor) attach() (*Attachment, error) {
 	}
 	if c.Skipped > 0 {
 		sv.Counters.Dropped[DropUnmapped].Add(c.Skipped)
-		sv.LogDrop("out", "", fmt.Sprintf("its changed topics no longer match %d pending messages", c.Skipped))
+		sv.LogDrops(c.Skipped, "its changed topics no longer match pending messages")
 	}
 	a := &Attachment{Monitor: sv.Monitor, Session: c, Options: sv.opts, Discards: make(chan DiscardRequest)}
 	sv.attached.Store(a)

@@ -20,7 +20,7 @@ import (
 func (n *Node) startBridges(ctx context.Context) {
 	o := consumer.Options{
 		Sessions: n.sessions, Store: n.store, MaxPacket: n.cfg.Connections.MaxPacket, Log: n.log,
-		Dial: n.control.Host.Dial,
+		Dial: n.control.Host.Dial, Limits: n.backlogLimits,
 	}
 	if n.store.Clustered() {
 		o.Isolated = n.store.Accepting

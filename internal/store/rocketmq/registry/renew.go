@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +46,7 @@ type renewal struct {
 // retention tracks how long one broker keeps messages. Times are in Unix milliseconds, by the
 // broker's clock where the broker supplies them.
 type retention struct {
-	reserved time.Duration // the broker's fileReservedTime
+	reserved time.Duration // the broker's fileReservedTime; written under renewal.mu
 	asked    time.Time     // when fileReservedTime was last requested
 	first    int64         // last seen minimum offset of the queue that retentionProbeQueue returns
 	// store time of the broker's oldest message; 0 if it has deleted none
@@ -119,6 +120,23 @@ func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool
 	return expiring
 }
 
+// ShortestRetention returns the lowest fileReservedTime among the brokers, as far as it is known.
+func (r *Registry) ShortestRetention() time.Duration {
+	masters := r.cluster.Masters()
+	r.renewal.mu.Lock()
+	defer r.renewal.mu.Unlock()
+	var known []time.Duration
+	for _, b := range masters {
+		if t := r.renewal.brokers[b.Name]; t != nil {
+			known = append(known, t.reserved)
+		}
+	}
+	if known == nil {
+		return cluster.DefaultRetention
+	}
+	return slices.Min(known)
+}
+
 // fetchRetention updates and returns the retention of one broker. If the broker does not provide a
 // value, the previous value is kept.
 func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *retention {
@@ -133,7 +151,9 @@ func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *reten
 	defer cancel()
 	if time.Since(t.asked) > retentionConfigInterval {
 		if conf, err := r.cluster.Client.BrokerConfig(ctx, b.Addr()); err == nil {
+			r.renewal.mu.Lock()
 			t.reserved, _ = cluster.RetentionOf(conf)
+			r.renewal.mu.Unlock()
 		}
 		// If access control denies the request, only the age of the oldest message is available.
 		t.asked = time.Now()
