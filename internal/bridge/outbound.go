@@ -336,12 +336,6 @@ func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 	if m.Queued && m.QoS == 1 && r.out.qosOf(m.Topic) == 0 { // only the local delivery has QoS 1
 		p.QoS = 0
 	}
-	if m.Queued && m.QoS == 1 && r.out.qosOf(m.Topic) == 0 { // only the local delivery has QoS 1
-		p.QoS = 0
-	}
-	if m.Queued && m.QoS == 1 && r.out.qosOf(m.Topic) == 0 { // only the local delivery has QoS 1
-		p.QoS = 0
-	}
 	p.HasMessageExpiry = !m.Deadline.IsZero()
 	if p.HasMessageExpiry { // [MQTT-3.3.2-6]
 		p.MessageExpiry = uint32(max((m.Deadline.Sub(r.now)+time.Second-time.Millisecond)/time.Second, 1))
