@@ -25,11 +25,12 @@ type Config struct {
 	BindAddr   string
 	TLS        TLS
 	Rules      []Rule
+	Spelling   consumer.Spelling
 
 	Version            mqtt.Version
 	AnyVersion         bool // protocolVersion is not set, so Version is only the first offer
 	ClientID           string
-	HostID             *HostID // nil unless ClientID is a default that contains the host name
+	HostID             *HostID // nil unless ClientID is a default
 	Username, Password string
 	CleanSession       bool
 	LocalCleanSession  bool
@@ -62,6 +63,10 @@ func (c *Config) Describe() consumer.Description {
 		Name: c.Name, Filters: out.subscriptions(), Window: c.window(), MaxQueued: c.MaxQueued, Expiry: math.MaxUint32,
 		WantsMissed: true, // to mirror retained messages
 	}}
+	d.Spelling = c.Spelling
+	if c.HostID != nil && c.HostID.Unique { // only the session tells
+		d.ClientID = ""
+	}
 	if len(c.Addresses) > 0 { // an invalid configuration may have none
 		d.Address = c.Addresses[0].String()
 	}

@@ -104,8 +104,8 @@ func (d *dialer) explainRefusal(err error) error {
 		(refusal.Code != mqtt.NotAuthorized && refusal.Code != mqtt.ImplementationSpecific) {
 		return err
 	}
-	return fmt.Errorf("%w (if the credentials are right, allow the bridge's will on %s there, or set notifications=local)",
-		err, d.config.NotificationTopic)
+	return fmt.Errorf("%w (if the credentials are right, allow the bridge's will on %s there, or set %s)",
+		err, d.config.NotificationTopic, d.config.Spelling.Of("notifications=local"))
 }
 
 // retryOffer returns the connection to use after c was accepted. If its terms are a guess, the link

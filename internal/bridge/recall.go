@@ -113,7 +113,11 @@ func (s *retainedSync) warnOfRecall(err error) {
 // startRecall reads the remote values in the background, on a connection of its own.
 func (l *link) startRecall(ctx context.Context, filters []string) *recallAttempt {
 	config, t, address := *l.config, l.remote.terms, l.remote.address
-	config.ClientID, config.Notifications, t.private = config.ClientID+"-"+rand.Text()[:6], NotifyNone, false
+	suffix := "-" + rand.Text()[:6]
+	if config.HostID != nil && config.HostID.Unique { // a chosen ID may need its whole text for its permissions
+		config.ClientID = cutID(config.ClientID, maxPortableID-len(suffix))
+	}
+	config.ClientID, config.Notifications, t.private = config.ClientID+suffix, NotifyNone, false
 	config.RemoteIsRocketmqtt = config.RemoteIsRocketmqtt && l.remote.isRocketmqtt
 	d := &dialer{config: &config, maxPacket: l.dialer.maxPacket, dialTCP: l.dialer.dialTCP}
 

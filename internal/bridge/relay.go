@@ -37,7 +37,7 @@ type relay struct {
 	*consumer.Attachment
 	config  *Config
 	out, in routes
-	// see chooseClientID; empty if clientId has always been set
+	// the fact that chooseClientID has returned
 	defaultID string
 
 	*clock
@@ -88,7 +88,7 @@ type dialResult struct {
 // Serve implements consumer.Spec.
 func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
 	facts := a.Session.Before.Facts()
-	c, defaultID := c.chooseClientID(facts, a)
+	c, defaultID := c.chooseClientID(a)
 	a.Update(func(status *consumer.Condition) { status.ClientID = c.ClientID })
 
 	followsOtherName, err := c.followsOtherName(a.Options.Store, &a.Session.Before, facts)
@@ -270,7 +270,7 @@ func (r *relay) takeLocal() {
 	r.taken = r.Session.Take(r.taken)
 	if n := r.Session.Queue.TakeExcess(); n > 0 {
 		r.Counters.Dropped[consumer.DropQueueLimit].Add(n)
-		r.LogDrops(n, fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
+		r.LogDrops(n, fmt.Sprintf("the backlog exceeds %s, which is %d", r.config.Spelling.Of("maxQueuedMessages"), r.config.MaxQueued))
 	}
 	for name := range r.Session.TakeMissed() {
 		r.retained.skipped(name)

@@ -14,7 +14,7 @@ import (
 
 // The state of a relay is stored as a set of facts (session.Consumer.SaveFacts), so that a change
 // writes only what is new. A fact has the form "kind a b text", where a and b are numbers. A kind
-// that is unknown is ignored.
+// that is unknown is ignored. store.BridgeID has two more kinds.
 const (
 	factSession  = "session"  // group, echoBehavior, address
 	factCurrent  = "current"  // address
@@ -27,8 +27,6 @@ const (
 	factRules    = "rules"    // Config.fingerprint
 	factStale    = "stale"    // store.StaleFact or store.RolledBackFact
 	factStopped  = "stopped"  // state.stoppedAt, after a clean stop
-
-	factDefaultID = "default" // relay.defaultID
 
 	factChanged = "changed" // a topic with mirror.Missed
 	factUnsure  = "unsure"  // a topic with mirror.Unsure
@@ -312,7 +310,7 @@ func (r *relay) hasUnsavedValues() bool {
 func (r *relay) save(final bool) {
 	r.savedOffline = r.link.remote == nil
 	facts := r.facts(r.savedOffline, final)
-	facts[fact{kind: factDefaultID, text: r.defaultID}.String()] = true
+	facts[r.defaultID] = true
 	var add, remove []string
 	for f := range facts {
 		if !r.saved[f] {

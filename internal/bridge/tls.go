@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 )
 
 // TLS holds the TLS settings of a bridge. Each field is documented by the key that sets it.
@@ -13,6 +14,7 @@ type TLS struct {
 	Insecure          bool
 	ALPN              string
 	MinVersion        uint16
+	Spelling          consumer.Spelling
 }
 
 // Load reads the files and returns the configuration for a connection to host. A bridge calls it
@@ -36,9 +38,10 @@ func (t *TLS) Load(host string) (*tls.Config, error) {
 }
 
 func (t *TLS) files() *certs.Files {
+	source := func(key, path string) certs.Source { return certs.Source{Name: t.Spelling.Of(key), Path: path} }
 	return &certs.Files{
-		CAFile: certs.Source{Name: "caFile", Path: t.CAFile}, CADir: certs.Source{Name: "caPath", Path: t.CAPath},
-		Cert: certs.Source{Name: "certFile", Path: t.CertFile}, Key: certs.Source{Name: "keyFile", Path: t.KeyFile},
+		CAFile: source("caFile", t.CAFile), CADir: source("caPath", t.CAPath),
+		Cert: source("certFile", t.CertFile), Key: source("keyFile", t.KeyFile),
 	}
 }
 

@@ -81,8 +81,7 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 			"MQTT version of the connection. Only MQTT 5 forwards expiry and properties. Default: 5, or 3.1.1 if that fails.",
 			mustAgree, defaultChangedIn("0.9")),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
-			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster. In a container, "+
-				"the bridge keeps its default when the host name changes.", mustAgree),
+			"Client ID on the remote broker. Default: a unique ID that lasts across restarts.", mustAgree),
 		field(s, "localClientId", "", texts(), func(b *Bridge) *string { return &b.LocalClientID },
 			"The local_clientid that the bridge had in mosquitto. The command import needs it to find the bridge's queue."),
 		field(s, "username", "", texts(), func(b *Bridge) *string { return &b.Username }, "User name on the remote broker."),
@@ -222,7 +221,8 @@ func (l *loader) completeBridges(confDir string) {
 	users := map[[2]string]string{} // by address and client ID
 	for _, name := range slices.Sorted(maps.Keys(l.config.Bridges)) {
 		b, prefix := l.config.Bridges[name], "bridge."+name+"."
-		b.Name = name
+		b.Name, b.Spelling = name, l.spellBridge(prefix)
+		b.TLS.Spelling = b.Spelling
 		l.fillBridgeClientID(b, prefix)
 		l.fillBridgeDefaults(b, prefix)
 		l.checkBridge(b, prefix)
@@ -230,7 +230,8 @@ func (l *loader) completeBridges(confDir string) {
 		for _, a := range b.Addresses {
 			key := [2]string{a.HostPort, b.ClientID}
 			if other := users[key]; other != "" && other != name {
-				l.fail("the bridges %s and %s would disconnect each other from %s: give each its own clientId", other, name, a)
+				l.fail("the bridges %s and %s would disconnect each other from %s: give each its own %s", other, name, a,
+					b.Spelling.Of("clientId"))
 			}
 			users[key] = name
 		}
@@ -244,13 +245,17 @@ func (l *loader) fillBridgeClientID(b *Bridge, prefix string) {
 	suffix := strings.ReplaceAll("-"+b.Name, ".", "-") // NATS refuses IDs with dots
 	switch {
 	case l.settings[key].from == MosquittoDefault:
-		b.HostID = &bridge.HostID{Suffix: strings.TrimPrefix(b.ClientID, l.host.Name), Setting: "remote_clientid "}
+		b.HostID = &bridge.HostID{Suffix: strings.TrimPrefix(b.ClientID, l.host.Name)}
 	case b.ClientID != "":
-	case isCluster || l.host.Name == "":
-		b.ClientID = "rocketmqtt" + suffix
 	default:
-		b.ClientID = strings.ReplaceAll(l.host.Name, ".", "-") + suffix
-		b.HostID = &bridge.HostID{Suffix: suffix, Setting: l.spelledLike(prefix+"address", key) + "="}
+		host := l.host.Name
+		if isCluster || host == "" {
+			host = "rocketmqtt"
+		}
+		b.ClientID, b.HostID = strings.ReplaceAll(host, ".", "-")+suffix, &bridge.HostID{Suffix: suffix, Unique: true}
+		if !isCluster && !l.config.Store.Persistence {
+			b.HostID.Seed = l.storelessSeed(b)
+		}
 	}
 
 	// On a machine, the ID is not kept, because copies of a disk image need different IDs.
@@ -343,7 +348,7 @@ func (l *loader) completeBridgeTLS(b *Bridge, prefix, confDir string) {
 			prefix+"caFile", prefix+"caPath", prefix+"certFile", prefix+"tlsVersion", prefix+"alpn", prefix+"insecure")
 	}
 	if (t.CertFile == "") != (t.KeyFile == "") {
-		l.fail("%scertFile and %skeyFile must be set together", prefix, prefix)
+		l.fail("the bridge %s needs %s and %s to be set together", b.Name, b.Spelling.Of("certFile"), b.Spelling.Of("keyFile"))
 	}
 	if t.Insecure {
 		l.warn("%s lets any holder of a certificate from a trusted CA pose as the remote broker", l.withSource(prefix+"insecure"))

@@ -101,20 +101,23 @@ func TestDefaultClientID(t *testing.T) {
 		id        string
 		want      *bridge.HostID
 	}{
-		"a machine":   {id: "gw-1-a-b", want: &bridge.HostID{Suffix: "-a-b", InTopic: true, Setting: "bridge.a.b.clientId="}},
-		"a cluster":   {options: Options{Set: []string{"NAMESRV_ADDR=127.0.0.1:9876"}}, container: true, id: "rocketmqtt-a-b"},
+		"a machine": {id: "gw-1-a-b", want: &bridge.HostID{Suffix: "-a-b", Unique: true, InTopic: true}},
+		"a cluster": {
+			options: Options{Set: []string{"NAMESRV_ADDR=127.0.0.1:9876"}},
+			id:      "rocketmqtt-a-b", want: &bridge.HostID{Suffix: "-a-b", Kept: true, Unique: true, InTopic: true},
+		},
 		"a chosen ID": {options: Options{Base: translated, Set: []string{"bridge.a.b.clientId=x"}}, container: true, id: "x"},
 		"a container": {
 			container: true, id: "gw-1-a-b",
-			want: &bridge.HostID{Suffix: "-a-b", Kept: true, InTopic: true, Setting: "bridge.a.b.clientId="},
+			want: &bridge.HostID{Suffix: "-a-b", Kept: true, Unique: true, InTopic: true},
 		},
 		"mosquitto.conf": {
 			options: Options{Base: translated}, id: "gw.1.a",
-			want: &bridge.HostID{Suffix: ".a", InTopic: true, Setting: "remote_clientid "},
+			want: &bridge.HostID{Suffix: ".a", InTopic: true},
 		},
 		"mosquitto.conf in a cluster": {
 			options: Options{Base: translated, Set: []string{"NAMESRV_ADDR=127.0.0.1:9876"}},
-			id:      "gw.1.a", want: &bridge.HostID{Suffix: ".a", Kept: true, InTopic: true, Setting: "remote_clientid "},
+			id:      "gw.1.a", want: &bridge.HostID{Suffix: ".a", Kept: true, InTopic: true},
 		},
 	} {
 		c.options.Host, c.options.Set = &Host{Name: "gw.1", IsContainer: c.container}, append(c.options.Set, address, topics)
@@ -131,7 +134,7 @@ func TestClientIDSettingInTheEnvironment(t *testing.T) {
 	o := Options{Host: &Host{Name: "gw"}, Environ: []string{"ROCKETMQTT_BRIDGE_UP_ADDRESS=hub", "ROCKETMQTT_BRIDGE_UP_TOPICS=#"}}
 	cfg, _, err := Load(o)
 	testutil.Must(t, err)
-	o.Environ = append(o.Environ, cfg.Bridges["up"].HostID.Setting+"old-up")
+	o.Environ = append(o.Environ, cfg.Bridges["up"].Spelling.Of("clientId=")+"old-up")
 	cfg, _, err = Load(o)
 	testutil.Must(t, err)
 	if id := cfg.Bridges["up"].ClientID; id != "old-up" {

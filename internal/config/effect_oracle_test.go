@@ -116,6 +116,7 @@ func (e effect) dropUnused(c *config.Config) {
 
 	for name, b := range c.Bridges {
 		prefix := ".Bridges." + name + "."
+		e.dropUnless(false, prefix, "Spelling TLS.Spelling") // only for hints
 		e.dropUnless(len(b.Addresses) > 1, prefix, "RoundRobin")
 		e.dropUnless(b.Notifications != bridge.NotifyNone, prefix, "NotificationTopic HostID.InTopic")
 		e.dropUnless(b.Version == mqtt.V5, prefix, "SessionExpiry")

@@ -75,6 +75,7 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 	if f := c.failures.find(topic); f != nil {
 		h.Failing, h.Err, h.Since = true, f.err, f.since
 	}
+	spell := m.about.Spelling.Of
 	aside := slices.IndexFunc(c.OldestAside, func(a AsideMessage) bool { return a.Topic == topic || (topic == "" && !c.lagging) })
 	switch kind := m.about.kind(); {
 	case kind == store.KindProgram:
@@ -84,7 +85,7 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 	case kind == store.KindWebhook:
 		h.For, h.Remedy = "its server", afterOutage+"raise the webhook's batchSize or make the server respond sooner"
 	case c.state == Idle:
-		h.For, h.Remedy, h.Silent = "more messages, because it has startType=lazy", "lower the bridge's threshold", true
+		h.For, h.Remedy, h.Silent = "more messages, because it has "+spell("startType=lazy"), "lower "+spell("threshold"), true
 	case c.state != Connected:
 		h.For, h.Remedy, h.Silent, h.Failing = "a connection to "+c.address, c.downRemedy(false), down, down
 	case aside >= 0:
@@ -92,11 +93,11 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 		h.Failing, h.Err = true, c.OldestAside[aside].Reason
 	case c.Rate > 0 && !c.Stalled:
 		h.For = fmt.Sprintf("its turn at %d messages per second", c.Rate)
-		h.Remedy = "raise the bridge's maxPublishRate or the remote broker's rate limit, or forward fewer topics"
+		h.Remedy = "raise " + spell("maxPublishRate") + " or the remote broker's rate limit, or forward fewer topics"
 	case c.Stalled || h.Err != "":
 		h.For, h.Remedy, h.Silent = "the remote broker", health.BridgeStalled.Hint, c.Stalled
 	default:
-		h.For, h.Remedy = "the remote broker", afterOutage+"raise the bridge's maxInflight or forward fewer topics"
+		h.For, h.Remedy = "the remote broker", afterOutage+"raise "+spell("maxInflight")+" or forward fewer topics"
 	}
 	return h
 }
@@ -115,7 +116,7 @@ func (c *Condition) downRemedy(webhook bool) string {
 	case webhook:
 		return "check the HTTP server, and the webhook's url, secret and headers; see docs/guides/webhooks.md"
 	case c.state == Stopped:
-		return "it has startType=once, so restart the node"
+		return "it is set to start only once, so restart the node"
 	}
 	return "check the remote broker, and the bridge's address, credentials and certificates"
 }

@@ -32,6 +32,7 @@ type Description struct {
 	Address, ClientID string   // the address must contain no secret
 	Sockets           int      // the most that it can have open
 	FirstState        State
+	Spelling          Spelling
 }
 
 func (d *Description) kind() store.SessionKind { return store.KindOf(store.ConsumerPrefix + d.Name) }

@@ -122,6 +122,9 @@ func (sv *supervisor) standBy() bool {
 	if err != nil || s == nil || !s.ConnectedElsewhere || !s.Kind().IsConsumer() {
 		return false
 	}
+	if id := s.BridgeID(); id != nil && sv.about.ClientID == "" {
+		sv.Update(func(c *Condition) { c.ClientID = id.ClientID })
+	}
 	sv.SetState(Standby, sv.about.Address, nil)
 	return true
 }

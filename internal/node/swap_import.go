@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/mosquittodb"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // busyInterval is the time between the calls of Control.Busy.
@@ -39,23 +37,7 @@ func ConversionOptions(c *config.Config) mosquittodb.Options {
 func (n *Node) importAtStartup(ctx context.Context) error {
 	n.noteStep(ctx, "import mosquitto's database")
 	defer n.reportBusy(ctx)()
-
-	remoteIDs := map[string]string{}
-	if err := n.importDatabase(ctx, n.newTransfer(n.sessions.SharedGroups()), remoteIDs); err != nil {
-		return err
-	}
-
-	// A default client ID contains the host name, which a new container does not share with
-	// mosquitto's. The remote broker has queued its messages for the old ID.
-	for name, id := range remoteIDs {
-		if n.cfg.Bridges[name].ClientID == id {
-			continue
-		}
-		if err := n.sessions.MarkBridge(ctx, store.ConsumerPrefix+name, bridge.DefaultIDFact(id)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return n.importDatabase(ctx, n.newTransfer(n.sessions.SharedGroups()))
 }
 
 // reportBusy calls Control.Busy periodically, until stop is called.
@@ -74,8 +56,8 @@ func (n *Node) reportBusy(ctx context.Context) (stop func()) {
 
 // importDatabase imports n.database as mosquitto would load it. mosquitto starts empty if the file
 // is missing or empty, refuses a damaged one, and ignores the mosquitto.db.new of an interrupted
-// save. remoteIDs is mosquittodb.Options.RemoteIDs.
-func (n *Node) importDatabase(ctx context.Context, t *transfer.Transfer, remoteIDs map[string]string) error {
+// save.
+func (n *Node) importDatabase(ctx context.Context, t *transfer.Transfer) error {
 	const giveUp = "or move it away to start without its sessions and messages"
 	f, err := os.Open(n.database)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,7 +79,7 @@ func (n *Node) importDatabase(ctx context.Context, t *transfer.Transfer, remoteI
 		return nil
 	}
 	o := ConversionOptions(n.cfg)
-	o.Saved, o.Incomplete, o.Doubt, o.RemoteIDs = info.ModTime(), true, doubt, remoteIDs
+	o.Saved, o.Incomplete, o.Doubt = info.ModTime(), true, doubt
 	log = log.With("age", max(time.Since(o.Saved), 0).Round(time.Second))
 	log.Info("importing mosquitto's database", "bytes", info.Size())
 

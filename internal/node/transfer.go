@@ -131,5 +131,5 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 	if err := f(t); err != nil {
 		return err
 	}
-	return n.finishSwap(ctx, func(ctx context.Context) error { return n.importDatabase(ctx, t, nil) })
+	return n.finishSwap(ctx, func(ctx context.Context) error { return n.importDatabase(ctx, t) })
 }

@@ -345,7 +345,7 @@ func TestDefaultClientID(t *testing.T) {
 	if id == nil || id.Suffix != ".b" {
 		t.Fatalf("got %+v", id)
 	}
-	if b := load(bridged + id.Setting + "old.b"); b.ClientID != "old.b" || b.HostID != nil {
+	if b := load(bridged + load(bridged).Spelling.Of("clientId=") + "old.b"); b.ClientID != "old.b" || b.HostID != nil {
 		t.Errorf("got %s and %+v", b.ClientID, b.HostID)
 	}
 }

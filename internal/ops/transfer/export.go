@@ -94,6 +94,9 @@ func (e *exporter) writeSession(s *store.Session) error {
 	case s.Principal == store.AnyUser:
 		out.User, out.AnyUser = "", true
 	}
+	if s.Kind() == store.KindBridge {
+		out.Bridge = bridgeIDOf(s)
+	}
 	for sub := range s.Filters() {
 		if sub.Filter != store.P2P {
 			out.Subscriptions = append(out.Subscriptions, exportfile.Subscription{

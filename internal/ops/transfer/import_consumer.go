@@ -36,7 +36,8 @@ func (im *importer) extendConsumer(b *backlog) error {
 }
 
 func (im *importer) addToConsumer(b *backlog) error {
-	if b.stored == 0 {
+	id := offeredBridgeID(b.session)
+	if b.stored == 0 && id == nil {
 		return nil
 	}
 	release := im.Reserve(b.owner)
@@ -47,6 +48,12 @@ func (im *importer) addToConsumer(b *backlog) error {
 	old, err := im.Store.Load(b.owner)
 	if err != nil || old == nil || !old.Kind().IsConsumer() {
 		return cmp.Or(err, session.ErrNoRecipient)
+	}
+
+	if id != nil {
+		if err := session.OfferBridgeID(im.Store, im.clock.Now, old, *id); err != nil || b.stored == 0 {
+			return err
+		}
 	}
 	return session.AddImported(context.Background(), im.Store, im.clock.Now, old, b.Imported)
 }

@@ -173,6 +173,9 @@ func (w *sessionWriter) fill() error {
 	progress.Inflight = w.writeQoS2State()
 	w.change(progress)
 	w.change(store.Change{Kind: store.Subscribe, Subscription: b.Subscription()})
+	if id := offeredBridgeID(b.session); id != nil {
+		w.change(store.Change{Kind: store.Subscribe, Subscription: store.Fact(id.ImportedFact())})
+	}
 	err := w.writeSubscriptions()
 	err = cmp.Or(err, w.writes.Wait())
 	if err != nil {
@@ -219,7 +222,7 @@ func (w *sessionWriter) writeQoS2State() (qos1 []store.Inflight) {
 			w.change(store.Change{Kind: store.Send2, Inflight: []store.Inflight{in}})
 		}
 	}
-	// See store.Session.AfterRollback. An imported bridge has no facts, so it sweeps in any case.
+	// See store.Session.AfterRollback. An imported bridge has no state, so it sweeps in any case.
 	if w.rolledBack {
 		return qos1
 	}

@@ -88,6 +88,9 @@ type Session struct {
 	Subscriptions []Subscription `json:"subscriptions,omitempty"`
 	// Received lists the packet IDs of incoming QoS 2 messages whose PUBREL has not arrived.
 	Received []uint16 `json:"received,omitempty"`
+	// Bridge is the default client ID of a bridge. It is empty if that is unknown, and nil if the
+	// bridge has the plain default of version 0.8.
+	Bridge *store.BridgeID `json:"bridge,omitempty"`
 }
 
 // Subscription is one subscription of a session.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // validator checks each record, and that it fits the records before it.
@@ -97,6 +98,8 @@ func (s *Session) validate() error {
 		return fmt.Errorf("invalid client ID %.80q", s.Client)
 	case !ValidString(s.User):
 		return fmt.Errorf("invalid user name %.80q", s.User)
+	case s.Bridge != nil && (!ValidString(s.Bridge.ClientID) || len(s.Bridge.ClientID) > store.MaxFact/2):
+		return fmt.Errorf("invalid client ID %.80q of a bridge", s.Bridge.ClientID)
 	case s.Expiry == 0:
 		return errors.New("a session needs an expiry interval")
 	case slices.Contains(s.Received, 0):

@@ -32,9 +32,6 @@ type Options struct {
 	LocalIDs map[string]string
 	// Anonymous says that clients may connect without a user name; see forgetRepeatedUsers.
 	Anonymous bool
-	// RemoteIDs, if not nil, is filled with the client IDs that mosquitto has derived from its host
-	// name, by the name of the bridge.
-	RemoteIDs map[string]string
 }
 
 type converter struct {
@@ -121,10 +118,13 @@ func (c *converter) route(m *message) {
 
 func (c *converter) writeSessions() error {
 	for _, cl := range c.clients {
+		var bridgeID *store.BridgeID
 		switch bridge := c.bridgeOf(cl.id); {
 		case bridge != "":
-			if id, ok := strings.CutPrefix(cl.id, bridgePrefix); ok && c.RemoteIDs != nil && strings.HasSuffix(id, "."+bridge) {
-				c.RemoteIDs[bridge] = id
+			// mosquitto's default contains its host name, which a new container does not have.
+			bridgeID = &store.BridgeID{}
+			if id, ok := strings.CutPrefix(cl.id, bridgePrefix); ok && strings.HasSuffix(id, "."+bridge) && exportfile.ValidString(id) {
+				bridgeID.ClientID = id
 			}
 			cl.clientChunk = clientChunk{id: store.ConsumerPrefix + bridge, user: store.ConsumerPrincipal, expiry: exportfile.NeverExpires}
 		case cl.id == "" || !exportfile.ValidString(cl.id):
@@ -141,7 +141,9 @@ func (c *converter) writeSessions() error {
 			_ = c.w.LeaveOut("subscription", cl.id, "the client has queued messages, but the file has none of its subscriptions; "+
 				"mosquitto does not save shared ones")
 		}
-		_ = c.w.Write(exportfile.Record{Session: c.sessionOf(cl)})
+		s := c.sessionOf(cl)
+		s.Bridge = bridgeID
+		_ = c.w.Write(exportfile.Record{Session: s})
 		if err := c.writeDeliveries(cl); err != nil {
 			return err
 		}
