@@ -141,7 +141,7 @@ func TestSwapWaitsForMosquitto(t *testing.T) {
 	_, port, _ := net.SplitHostPort(s.addr)
 	otherPort := "--set=listener." + port + ".port=" + porttest.Port(t)
 	s.expect(exitFailed, refusal, "serve", otherPort)
-	_, stop := serveUntilReady(t, s.command("serve", otherPort, "--set", "persistence=false")) // the advice
+	_, stop := serveUntilReady(t, s.command("serve", otherPort, "--set", "persistence=false"))
 	stop(syscall.SIGTERM)
 	testutil.Must(t, os.Remove(s.database)) // as before its first autosave
 	s.expect(exitFailed, refusal, "serve")
