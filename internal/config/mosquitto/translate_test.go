@@ -72,8 +72,9 @@ func TestTranslation(t *testing.T) {
 	testutil.Must(t, err)
 	for _, c := range []struct{ lines, want, warning string }{
 		{
-			"", "L.bindAddress=localhost|L.login=anonymous|persistence=|dataDir=rocketmqtt-data|maxSessionExpiry=never|maxQueuedMessages=|" +
-				"maxPacketSizeInByte=268435455|deniedWill=drop|mqttPort=off|mqttWsPort=off|exporterPort=off|consolePort=off|runAsUser=auto",
+			"", "L.bindAddress=localhost|L.login=anonymous|persistence=|dataDir=rocketmqtt-data|maxSessionExpiry=never|" +
+				"maxQueuedMessages=|maxPacketSizeInByte=268435455|deniedWill=drop|" +
+				"mqttPort=off|mqttWsPort=off|exporterPort=off|consolePort=off|runAsUser=auto",
 			"",
 		},
 		{"password_file /p", "L.bindAddress=localhost|L.login=file,anonymous|passwordFile=/p", ""},
@@ -229,7 +230,8 @@ func TestChoiceOfDataDir(t *testing.T) {
 		})
 		testutil.Must(t, err)
 		warnings := strings.Join(report.Warnings, "\n")
-		if !cfg.Store.Persistence || cfg.Store.DataDir != c.want || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "") {
+		warnsAsWanted := strings.Contains(warnings, c.warning) && (warnings == "") == (c.warning == "")
+		if !cfg.Store.Persistence || cfg.Store.DataDir != c.want || !warnsAsWanted {
 			t.Errorf("%+v: got %s, persistence=%t and %q", c, cfg.Store.DataDir, cfg.Store.Persistence, warnings)
 		}
 	}
