@@ -413,7 +413,7 @@ func metaKeys() []Key {
 			java, javaDefault("10000"),
 			differs("is enforced; messages beyond the limit are delivered but not retained"), mustAgree, comparedIf(hasMetaModule)),
 		key(MetaConf, "maxRetainedBytes", "1GB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Meta.MaxRetainedBytes },
-			"Maximum total size of all retained messages. Messages beyond the limit are delivered but not retained. "+
+			"Maximum total size of all retained messages. Beyond it, a message is refused, or is delivered and clears the old value. "+
 				"A device's will and its online status can still replace each other.",
 			mustAgree, comparedIf(hasMetaModule)),
 	}

@@ -39,7 +39,7 @@ var notes = map[string]string{
 	"undrained":     "The node is no longer being drained.",
 	"rewound":       "The rewind succeeded.",
 	"published":     "The message was published.",
-	"unretained":    "The message was published but not retained, because there are too many retained messages.",
+	"unretained":    "The message was published but not retained, because there is no room. The topic has no retained message now.",
 	"cleared":       "The retained messages were cleared.",
 	"banned":        "The ban was added.",
 	"lifted":        "The ban was lifted.",

@@ -233,7 +233,7 @@ func messages() []family {
 		}, "Number of messages dropped, counted once per recipient. full: a QoS 0 message for a slow client whose backlog "+
 			"reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
 			"shared_gone: a QoS 2 message was assigned to a shared subscription member, and that member's session ended. "+
-			"not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded. "+
+			"not_retained: delivered, and the old value cleared; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded. "+
 			"no_reader: no member of a shared subscription may read the topic. unprintable: see allowControlCharacters. "+
 			"denied: the client may not read the topic, which is routine if its filter is wider than its permissions. "+
 			"deleted: the embedded store had no space for a pending message (see store_pending_deleted_total), a will, "+
@@ -259,7 +259,7 @@ func messages() []family {
 			"full: the store is full; free up disk space or lower the retention. "+
 			"too_large: above maxPayloadSize, the packet limit or the store's size limit; "+
 			"MQTT 3 clients may not be notified. "+
-			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
+			"quota: no room to retain; see maxRetainedTopicNum and maxRetainedBytes. "+
 			"delayed_limit: maxDelayedMessages or maxDelayedBytes was reached. "+
 			"invalid: a Go program's Validate refused the content; MQTT 3 clients may not be notified. "+
 			"failed: the store failed or is closed, RocketMQ did not accept the message within queueFailover, or the authorization "+

@@ -52,7 +52,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"give the members of shared subscriptions persistent sessions",
 	},
 	NotRetained: {
-		"not retained", "the message was delivered, but not retained",
+		"not retained", "the message was delivered but not retained, and any older value was cleared",
 		"make room for it; rocketmqtt status and the log say whether the disk or a limit of retained messages is full",
 	},
 	QueueLimit: {"maxQueuedMessages", "too many messages were queued while the client was offline", "raise maxQueuedMessages"},
