@@ -59,7 +59,7 @@ func (sv *supervisor) watchBacklog() {
 		began := time.Now()
 		var limits []Limit
 		if sv.isWaiting() {
-			limits = sv.opts.Limits(sv.about.Name, sv.about.MaxQueued)
+			limits = append(sv.about.ownLimits(), sv.opts.Limits()...)
 		}
 		if len(limits) == 0 {
 			b, pause = backlog{}, 0
@@ -71,6 +71,15 @@ func (sv *supervisor) watchBacklog() {
 		sv.limitUse.Store(b.describe(limits, sv.opts.Sessions.Now(), err == nil))
 		pause = (measurePause * time.Since(began)).Truncate(measureInterval)
 	}
+}
+
+func (d *Description) ownLimits() []Limit {
+	if d.MaxQueued == 0 {
+		return nil
+	}
+	name := d.Spelling.Of("maxQueuedMessages")
+	remedy := "raise " + name + " or set it to 0, and reload or restart before the link returns"
+	return []Limit{{Name: name, Remedy: remedy, Messages: int64(d.MaxQueued)}}
 }
 
 func (m *Monitor) isWaiting() bool {

@@ -52,9 +52,8 @@ type Options struct {
 	Log       *slog.Logger
 	// Isolated, if set, returns an error while this node is out of contact with its cluster.
 	Isolated func() error
-	// Limits, if set, lists what can drop the backlog of a bridge or webhook with the given
-	// MaxQueued. It must not block.
-	Limits func(name string, maxQueued int) []Limit
+	// Limits, if set, lists what can drop the backlog of any bridge or webhook. It must not block.
+	Limits func() []Limit
 	// Dial, if set, replaces the TCP dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"regexp"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -9,21 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// endsWithLine matches the source of a setting that is in a file.
-var endsWithLine = regexp.MustCompile(`:\d+$`)
-
 // backlogLimits implements consumer.Options.Limits.
-func (n *Node) backlogLimits(name string, maxQueued int) (all []consumer.Limit) {
-	if maxQueued > 0 {
-		key := "bridge." + name + ".maxQueuedMessages"
-		source := n.sourceOf(key)
-		if n.cfg.Store.Predecessor != nil && endsWithLine.MatchString(source) {
-			key = "max_queued_messages"
-		}
-		remedy := "raise " + key + " (" + source + ") or set it to 0, and reload or restart before the bridge connects"
-		all = append(all, consumer.Limit{Name: key, Remedy: remedy, Messages: int64(maxQueued)})
-	}
-
+func (n *Node) backlogLimits() (all []consumer.Limit) {
 	raise := func(key string) string { return "raise " + key + " (" + n.sourceOf(key) + ") and restart" }
 	if expiry := n.cfg.Sessions.MaxMessageExpiry; expiry > 0 {
 		const key = "maxMessageExpiry"
@@ -46,7 +32,7 @@ func (n *Node) backlogLimits(name string, maxQueued int) (all []consumer.Limit) 
 	return all
 }
 
-// sourceOf returns where a key is set, such as "mosquitto.conf:12" or "--set".
+// sourceOf returns where a key is set, such as "service.conf:12" or "--set".
 func (n *Node) sourceOf(key string) string {
 	if shown := n.settings.shown.Load(); shown != nil { // the bridges start before the console
 		if i := slices.IndexFunc(*shown, func(s admin.Setting) bool { return s.Key == key }); i >= 0 {
