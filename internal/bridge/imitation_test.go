@@ -42,7 +42,7 @@ type imitation struct {
 	noFilters bool          // it refuses every subscription
 	forbidden string        // a filter on which it closes the connection
 	noPrivate bool          // it refuses a client that identifies itself as a bridge
-	toV5      string        // its answer to the CONNECT of MQTT 5: bytes, close or silence; empty if it accepts that
+	toV5      string        // how it refuses MQTT 5: a CONNACK, close or silence
 	closes    int           // how many of the next connections end before their CONNECT arrives
 	needsUser bool
 	retained  map[string]string // by topic; if it is nil, nothing is retained

@@ -114,7 +114,8 @@ func (s *retainedSync) warnOfRecall(err error) {
 func (l *link) startRecall(ctx context.Context, filters []string) *recallAttempt {
 	config, t, address := *l.config, l.remote.terms, l.remote.address
 	suffix := "-" + rand.Text()[:6]
-	if config.HostID != nil && config.HostID.Unique { // a chosen ID may need its whole text for its permissions
+	// A chosen ID stays whole, because its permissions may depend on that.
+	if config.HostID != nil && config.HostID.Unique {
 		config.ClientID = cutID(config.ClientID, maxPortableID-len(suffix))
 	}
 	config.ClientID, config.Notifications, t.private = config.ClientID+suffix, NotifyNone, false

@@ -20,10 +20,11 @@ func (l *loader) spellBridge(prefix string) consumer.Spelling {
 	spelling, address := consumer.Spelling{}, prefix+"address"
 	for setting, directive := range bridgeDirectives {
 		key, _, _ := strings.Cut(setting, "=")
+		overridesFile := l.isSet(prefix+key) && l.settings[prefix+key].layer != baseLayer
 		switch {
 		case !l.isDirective(address):
 			spelling[setting] = l.spelledLike(address, prefix+key) + setting[len(key):]
-		case directive == "" || (l.isSet(prefix+key) && l.settings[prefix+key].layer != baseLayer): // a line would be overridden
+		case directive == "" || overridesFile:
 			spelling[setting] = "--set " + prefix + setting
 		default:
 			spelling[setting] = directive

@@ -48,7 +48,8 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 	for _, s := range n.consumers.Status() {
 		b := admin.Bridge{
 			Name: s.Name, State: string(s.State), Since: n.clock().Correct(s.Since), Error: s.Err, Address: s.Address,
-			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics, ProtocolVersion: s.Version, Fallback: s.Fallback,
+			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics,
+			ProtocolVersion: s.Version, Fallback: s.Fallback,
 			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
 			Webhook: s.Webhook, Response: s.Response, Rate: s.Rate, SetAside: s.SetAside,
 		}

@@ -32,6 +32,17 @@ func TestOnlyOperatorsSeeResponses(t *testing.T) {
 	})
 }
 
+func TestBridgeShowsItsFallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openWith(t, false, func(o *admin.Options) {
+			o.Bridges = func() []admin.Bridge {
+				return []admin.Bridge{{State: "connected", ProtocolVersion: "3.1.1", Fallback: "no CONNACK"}}
+			}
+		})
+		b.expectWords("/bridges", "3.1.1 (MQTT 5 failed: no CONNACK)")
+	})
+}
+
 func TestButtonsOfProblems(t *testing.T) {
 	for _, c := range []struct {
 		kind                  *health.Kind
