@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 func queueQos0Key() Key {
@@ -15,17 +14,19 @@ func queueQos0Key() Key {
 		mustAgreeAs(unordered(";")))
 }
 
-// queuedFilters needs a word for the empty list, because an empty value means the default.
+// queuedFilters needs a word for the empty list, because an empty value means the default. The
+// words of a boolean key are refused, since mosquitto's setting is one.
 func queuedFilters() kind[[]string] {
-	k := list(";,", "none, or topic filters without $share, separated by semicolons or commas", func(filter string) error {
-		if !topic.ValidFilter(filter) || strings.HasPrefix(filter, "$share/") {
+	k := list(";,", "none, or topic filters such as # without $share, separated by semicolons", func(filter string) error {
+		if !isUnsharedFilter(filter) || slices.Contains([]string{"true", "false", "none"}, strings.ToLower(filter)) {
 			return errNotAllowed
 		}
 		return nil
 	})
+	k.suspect = suspectFilters
 	parseList := k.parse
 	k.parse = func(s string) ([]string, error) {
-		if s == "none" {
+		if strings.EqualFold(s, "none") {
 			return nil, nil
 		}
 		return parseList(s)

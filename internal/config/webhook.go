@@ -25,9 +25,13 @@ func webhookSection() section {
 	return all
 }
 
+func isUnsharedFilter(filter string) bool {
+	return topic.ValidFilter(filter) && !strings.HasPrefix(filter, "$share/") && !strings.HasPrefix(filter, "$queue/")
+}
+
 func webhookFields(s instance[Webhook]) []Key {
 	filters := list(";,", "topic filters without $share, separated by semicolons", func(filter string) error {
-		if !topic.ValidFilter(filter) || strings.HasPrefix(filter, "$share/") || strings.HasPrefix(filter, "$queue/") {
+		if !isUnsharedFilter(filter) {
 			return errNotAllowed
 		}
 		return nil

@@ -68,7 +68,7 @@ func (q *qos2Sender) startLocked(rec *store.Record, d *delivery, ids ...uint16) 
 	if len(d.copies) > 0 {
 		b.copyIDs = slices.Clone(ids)
 	}
-	q.out.order.noteUnsentLocked(rec, &b.delivery)
+	q.out.order.noteUnsentLocked(&b.rec, &b.delivery) // rec is lent if it is a queued QoS 0 message
 	s := q.state.edit()
 	s.unrecorded = append(s.unrecorded, b)
 	q.noteStartedLocked(rec.Position)

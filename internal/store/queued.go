@@ -4,6 +4,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
+// QueuedKey is the ID of a hidden session that exists once a node of a cluster has had queued
+// topics. Like a NameKey, it is not counted and never expires, and version 0.8 ignores it.
+const QueuedKey = EventPrefix + "queued/"
+
 // QueuedTopics holds the filters of queueQos0. A store marks the messages of these topics with
 // Record.Queued when it writes them, so a later edit of the key changes nothing about the messages
 // that already wait. The zero value has no topics.

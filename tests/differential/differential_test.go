@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	pairs       = 2 // number of broker pairs, among which the scripts are divided
+	pairs       = 3 // number of broker pairs, among which the scripts are divided; the last queues QoS 0
 	maxFailures = 3 // a pair stops once this many of its scripts have shown differences
 )
 
 // TestSameAsMosquitto runs scripts with consecutive seeds.
 func TestSameAsMosquitto(t *testing.T) {
-	first, n := testutil.Seed(t), uint64(testutil.Size(t, 10, 60))
+	first, n := testutil.Seed(t), uint64(testutil.Size(t, 15, 90))
 	for i := range pairs {
 		t.Run(fmt.Sprintf("pair %d", i), func(t *testing.T) {
 			t.Parallel()
-			p := newPair(t)
+			p := newPair(t, i == pairs-1)
 			for seed, failed := first+uint64(i), 0; seed < first+n && failed < maxFailures; seed += pairs {
 				if !p.same(t, generate(seed)) {
 					failed++
@@ -33,23 +33,27 @@ func TestSameAsMosquitto(t *testing.T) {
 	}
 }
 
-// TestSeedsThatDiffered runs the scripts of seeds beyond the first ten that reach rare cases.
+// TestSeedsThatDiffered runs the scripts of seeds beyond the first few that reach rare cases.
 func TestSeedsThatDiffered(t *testing.T) {
-	p := newPair(t)
+	p := newPair(t, false)
 	p.same(t, generate(321))  // the order of PUBREL after resuming with an expiry of 0
 	p.same(t, generate(2795)) // two groups redeliver one message after an UNSUBSCRIBE
 }
 
-func newPair(t *testing.T) *pair {
+func newPair(t *testing.T, queuesQoS0 bool) *pair {
+	queued := "none"
+	if queuesQoS0 {
+		queued = "#"
+	}
 	mosquitto := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{
 		"log_type error", "log_type warning",
-		"set_tcp_nodelay true",
+		"set_tcp_nodelay true", fmt.Sprint("queue_qos0_messages ", queuesQoS0),
 		"max_inflight_messages 0", // no limit unless the client sets one
 		// otherwise MQTT 3 clients get the QoS of an arbitrary matching subscription
 		"allow_duplicate_messages true",
 	}})
 	// to match mosquitto
-	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024"}})
+	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024", "queueQos0=" + queued}})
 	return &pair{mosquitto: newSide(mosquitto), ours: newSide(ours), used: map[string]int{}}
 }
 

@@ -20,9 +20,6 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	s.appendTo(nil, m, done, token)
 }
 
-// QueuesQoS0 implements store.Log.
-func (s *Store) QueuesQoS0() bool { return s.source.QueuesQoS0() }
-
 // NewSequence implements store.Delays.
 func (s *Store) NewSequence() store.AppendFunc {
 	seq := new(sessions.Sequence)

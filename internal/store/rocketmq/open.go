@@ -123,10 +123,9 @@ func (s *Store) build() {
 		Queued: o.Queued,
 	})
 	s.source = consume.New(consume.Options{
-		Queued:  o.Queued,
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
-		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic,
+		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic, Queued: o.Queued, QueuesQoS0: s.QueuesQoS0,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription, IndexMemoryBytes: o.Memory.Index, Pressure: o.Pressure,
 	})
 	s.java = java.New(java.Options{
@@ -145,6 +144,7 @@ func (s *Store) build() {
 func (s *Store) renewOthers(due bool) {
 	s.logs.RenewNotes(s.ctx)
 	s.RenewRetained()
+	s.announceQueuing()
 	s.RenewOld(due)
 }
 

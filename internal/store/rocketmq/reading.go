@@ -14,6 +14,7 @@ func (s *Store) Start(e store.Events) {
 	s.SetRetainedLate(e.RetainedLate)
 	if e.Records != nil {
 		s.source.SetSink(e.Records)
+		s.announceQueuing()
 	}
 }
 

@@ -95,10 +95,11 @@ func (s *Source) findAwaited(topics []string) map[string]bool {
 		return awaited
 	}
 
+	queuesQoS0 := s.opts.QueuesQoS0()
 	s.opts.EachSubscription(func(sub *store.Subscription) (more bool) {
 		// A group has its own cursor.
 		_, _, isShared, _ := topic.ParseShare(sub.Filter)
-		catchesUp := !isShared && (sub.QoS > 0 || s.QueuesQoS0())
+		catchesUp := !isShared && (sub.QoS > 0 || queuesQoS0)
 		if !catchesUp || sub.Filter == store.P2P || !isSelective(sub.Filter) {
 			return true
 		}

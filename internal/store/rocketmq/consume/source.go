@@ -56,6 +56,7 @@ type Options struct {
 	IndexMemoryBytes int64            // see index.Options.MemtableBytes
 	Pressure         *memory.Pressure // shrinks the cache; may be nil
 
+	QueuesQoS0 func() bool // see store.Log
 	// EachSubscription calls visit for the subscriptions of the stored sessions until visit returns
 	// false.
 	EachSubscription func(visit func(*store.Subscription) (more bool))
@@ -92,9 +93,6 @@ func (s *Source) HasTrailingSlashes() bool { return s.trailingSlashes.Load() }
 
 // Subscribed returns the topics that are being tailed, including those that do not exist yet.
 func (s *Source) Subscribed() []string { return s.tail.subscribed() }
-
-// QueuesQoS0 implements store.Log.
-func (s *Source) QueuesQoS0() bool { return !s.opts.Queued.IsEmpty() }
 
 // PutDecoder returns a decoder from GetDecoder to the pool.
 func (s *Source) PutDecoder(d *codec.Decoder) { s.decoders.Put(d) }

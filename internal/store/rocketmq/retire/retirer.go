@@ -35,6 +35,7 @@ type Options struct {
 	RouteInterval     time.Duration
 	HeartbeatInterval time.Duration
 
+	QueuesQoS0 func() bool // see store.Log
 	// CopyLists writes all bans and users to the broker of a registry queue.
 	CopyLists func(context.Context, *cluster.Queue) error
 }

@@ -34,9 +34,10 @@ type search struct {
 	starts  map[startKey]int64
 
 	// hasBodies is true if imported messages on other brokers may refer to contents on this one.
-	hasBodies bool
-	waiters   []Waiter
-	err       error
+	hasBodies  bool
+	queuesQoS0 bool
+	waiters    []Waiter
+	err        error
 }
 
 type startKey struct {
@@ -46,7 +47,7 @@ type startKey struct {
 
 func (r *Retirer) newSearch(ctx context.Context, held []heldQueue) *search {
 	s := &search{
-		Retirer: r, ctx: ctx, events: r.events.Load(), now: r.Clock().UnixMilli(),
+		Retirer: r, ctx: ctx, events: r.events.Load(), now: r.Clock().UnixMilli(), queuesQoS0: r.QueuesQoS0(),
 		holds: map[store.Queue]*heldQueue{}, byTopic: map[string][]*heldQueue{}, watched: map[string]bool{}, starts: map[startKey]int64{},
 	}
 	for _, q := range held {

@@ -98,7 +98,7 @@ func (s *search) checkSession(session *store.Session) string {
 	}
 	ended := session.Ended()
 	for sub := range session.Filters() {
-		if (sub.QoS > 0 || s.Source.QueuesQoS0()) && !strings.HasPrefix(sub.Filter, "$share/") && s.hasBacklog(session, sub, ended) {
+		if (sub.QoS > 0 || s.queuesQoS0) && !strings.HasPrefix(sub.Filter, "$share/") && s.hasBacklog(session, sub, ended) {
 			return reasonUnread
 		}
 	}
