@@ -96,6 +96,10 @@ func syntaxAdvice() []advice {
 			edit: []string{"include_dir d", "include_dir d|include_dir e"}, follow: func(r *run, _ string) { r.write("d/a.conf", nil) },
 			then: enforcesACL,
 		},
+		{
+			conf: open + "sys_interval 5|include_dir d", prepare: func(r *run) { r.write("d/a.conf", []byte("sys_interval 7")) },
+			says: "is overridden by",
+		},
 	}
 }
 

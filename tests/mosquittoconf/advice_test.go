@@ -102,7 +102,6 @@ func TestEveryMessageHasAdviceRow(t *testing.T) {
 		"Configuration file is OK.",
 		"needs a configuration: add -c FILE",          // TestAdviceWorks runs that command
 		"name the directory that contains this file,", // TestCheckMosquittoConf
-		"with the broker's --set flags and environment",
 	}
 	certs, printed := newCertificates(t), ""
 	for _, a := range allAdvice() {
