@@ -216,7 +216,9 @@ func TestStatusAtRetainedLimit(t *testing.T) {
 				if isolates {
 					want = later
 				}
-				c.PublishRetained("fleet/device", later, 1)
+				if acceptsRetained(c, "fleet/device", later) != isolates {
+					t.Errorf("the replacement's answer does not match isolateUsers=%v", isolates)
+				}
 				n.expectStatus("fleet/device", want)
 			})
 		}

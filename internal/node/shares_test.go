@@ -261,9 +261,9 @@ func TestRetainedShareAllowsReplacements(t *testing.T) {
 			{"pump", "t/4", 300, true},
 		} {
 			before := n.Node().Metric("messages_dropped_total")
-			n.Connect(step.user, asDevice(step.user)).PublishRetained(step.topic, strings.Repeat("x", step.kilobytes<<10), 1)
+			accepted := acceptsRetained(n.Connect(step.user, asDevice(step.user)), step.topic, strings.Repeat("x", step.kilobytes<<10))
 			time.Sleep(time.Second / 10)
-			if fits := n.Node().Metric("messages_dropped_total") == before; fits != step.fits {
+			if fits := accepted && n.Node().Metric("messages_dropped_total") == before; fits != step.fits {
 				t.Fatalf("step %d: %+v", i, step)
 			}
 		}

@@ -21,7 +21,8 @@ func (e *env) applyRetainQuota(msg *store.Message, canRefuse bool) (isRefused bo
 	if !msg.Retain {
 		return false, nil
 	}
-	if err = e.opts.Store.RoomToRetain(msg); err == nil {
+	err = e.opts.Store.RoomToRetain(msg)
+	if err == nil {
 		return false, nil
 	}
 

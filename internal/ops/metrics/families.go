@@ -233,7 +233,8 @@ func messages() []family {
 		}, "Number of messages dropped, counted once per recipient. full: a QoS 0 message for a slow client whose backlog "+
 			"reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
 			"shared_gone: a QoS 2 message was assigned to a shared subscription member, and that member's session ended. "+
-			"not_retained: delivered, and the old value cleared; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded. "+
+			"not_retained: delivered, and the old value cleared; see quota in publishes_refused_total. "+
+			"queue_limit: maxQueuedMessages was exceeded. "+
 			"no_reader: no member of a shared subscription may read the topic. unprintable: see allowControlCharacters. "+
 			"denied: the client may not read the topic, which is routine if its filter is wider than its permissions. "+
 			"deleted: the embedded store had no space for a pending message (see store_pending_deleted_total), a will, "+

@@ -250,8 +250,8 @@ func (p *Publisher) appendWill(o *store.PendingWill, msg *store.Message) error {
 		return p.opts.Append(msg, true)
 	}
 	if err := p.opts.ApplyRetainQuota(msg); err != nil {
-		p.opts.Log.Warn("no room to retain a will message; publishing it and clearing the retained message", "client", o.Client, "topic", msg.Topic,
-			"err", err)
+		p.opts.Log.Warn("no room to retain a will message; publishing it and clearing the old value", "client", o.Client,
+			"topic", msg.Topic, "err", err)
 	}
 	return p.opts.Append(msg, false)
 }
