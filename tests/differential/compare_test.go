@@ -19,6 +19,7 @@ type outcome struct {
 
 	i               int // index of the step
 	step            step
+	queuesQoS0      bool
 	mosquitto, ours [clients][]packet
 }
 

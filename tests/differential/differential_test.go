@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	pairs       = 3 // number of broker pairs, among which the scripts are divided; the last queues QoS 0
+	pairs       = 3 // number of broker pairs that share the scripts; the last one queues QoS 0
 	maxFailures = 3 // a pair stops once this many of its scripts have shown differences
 )
 
@@ -22,9 +22,14 @@ func TestSameAsMosquitto(t *testing.T) {
 	for i := range pairs {
 		t.Run(fmt.Sprintf("pair %d", i), func(t *testing.T) {
 			t.Parallel()
-			p := newPair(t, i == pairs-1)
+			queuesQoS0 := i == pairs-1
+			p := newPair(t, queuesQoS0)
 			for seed, failed := first+uint64(i), 0; seed < first+n && failed < maxFailures; seed += pairs {
-				if !p.same(t, generate(seed)) {
+				sc := generate(seed)
+				if queuesQoS0 {
+					sc.removeReceiveMaximum() // see rules_test.go
+				}
+				if !p.same(t, sc) {
 					failed++
 				}
 			}
@@ -54,7 +59,7 @@ func newPair(t *testing.T, queuesQoS0 bool) *pair {
 	}})
 	// to match mosquitto
 	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024", "queueQos0=" + queued}})
-	return &pair{mosquitto: newSide(mosquitto), ours: newSide(ours), used: map[string]int{}}
+	return &pair{mosquitto: newSide(mosquitto), ours: newSide(ours), queuesQoS0: queuesQoS0, used: map[string]int{}}
 }
 
 // same runs a script and reports whether both brokers behave the same. If they differ, it fails the

@@ -64,6 +64,12 @@ func (g *generator) finish() {
 	}
 }
 
+func (s *script) removeReceiveMaximum() {
+	for i := range s.steps {
+		s.steps[i].connect.receiveMax = 0
+	}
+}
+
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
 
 func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }

@@ -18,6 +18,8 @@ import (
 //     have an expiry, which violates section 4.1.0 of MQTT 5.0. It also loses the fact that a
 //     PUBREC arrived, so the PUBLISH is resent, which violates [MQTT-4.3.3-6]. See model.survives
 //     and generator.restart.
+//   - With queue_qos0_messages, a client that resumes with a Receive Maximum of 1 gets a queued QoS 0
+//     message, but not the QoS 1 message behind it. The scripts for that setting have no such limit.
 //
 // For the same reason, the scripts avoid one permitted difference in rocketmqtt's behavior. A
 // message that is reassigned within a shared subscription (see below) is sent with the
@@ -284,6 +286,9 @@ func (o *outcome) sortShares(all []packet, at []int) {
 }
 
 func keptForGroup(o *outcome) {
+	if o.queuesQoS0 { // both brokers keep them
+		return
+	}
 	o.ours[sharer] = slices.DeleteFunc(o.ours[sharer], func(p packet) bool {
 		return p.kind == mqtt.PUBLISH && p.qos == 0 && o.messages[p.number].qos > 0 && o.sentAt[p.number] < o.i
 	})

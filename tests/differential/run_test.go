@@ -11,6 +11,7 @@ import (
 // pair holds the two brokers that are compared.
 type pair struct {
 	mosquitto, ours *side
+	queuesQoS0      bool
 	runs            int
 	used            map[string]int // number of steps in which each rule allowed a difference
 }
@@ -36,7 +37,7 @@ func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 		if !ok {
 			continue
 		}
-		o := outcome{model: m, i: i, step: st}
+		o := outcome{model: m, i: i, step: st, queuesQoS0: p.queuesQoS0}
 		r.differences = p.step(&o)
 		fmt.Fprintf(&b, "%s\n", st)
 		write(&b, "mosquitto ", &o.mosquitto)
