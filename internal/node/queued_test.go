@@ -24,7 +24,7 @@ const (
 	queueMeters = "queueQos0=t/meter/#"
 )
 
-// sendReadings publishes the payloads 0 to n-1 at QoS 0, and then one on a topic that is not queued.
+// sendReadings publishes the payloads 0 to n-1 at QoS 0, and then a command that is not queued.
 func (s *simulated) sendReadings(n int) {
 	c := s.Connect("meter")
 	for i := range n {

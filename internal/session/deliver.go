@@ -102,7 +102,7 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 // denyLiveLocked drops a live message that the client may not read, unless catch-up decides about
 // it. Catch-up skips QoS 0 deliveries that are not queued, so those are always counted here.
 func (out *sender) denyLiveLocked(rec *store.Record, d *delivery) {
-	if (d.queued && rec.IsEarly()) || out.early.p.HasSent(rec) { // only one of the two copies counts
+	if (d.queued && rec.IsEarly()) || out.early.p.HasSent(rec) { // the other copy decides
 		return
 	}
 	if p := out.cursors.Find(rec.Queue); (d.qos > 0 || d.queued) && p != nil {

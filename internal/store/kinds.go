@@ -22,7 +22,7 @@ const (
 	KindBridge              // the local end of an outgoing bridge
 	KindWebhook             // a webhook
 	KindProgram             // a subscription of the program that embeds the broker
-	KindEvent               // its will is a disconnect event stored in advance; also NameKey and QueuedKey
+	KindEvent               // a disconnect event stored in advance as a will; NameKey; QueuedKey
 	KindDelayed             // its will is a delayed message; see Delayed.NewKey
 )
 

@@ -123,8 +123,8 @@ type Session struct {
 	// Sessions.Connect uses the offset at which the log ended when this node opened the store. In a
 	// standalone store, Sessions.Load uses that offset too.
 	SentUpTo []Position
-	// SentEarly lists the messages beyond Cursor whose early copies had been sent at the last Detach;
-	// see Record.IsEarly.
+	// SentEarly lists the messages beyond Cursor whose early copies had been sent at the last
+	// Detach; see Record.IsEarly.
 	SentEarly []Position
 	// UncleanDisconnect is true if the progress of the last connection is not known exactly,
 	// because its node could not record it. Only a clustered store sets it. SentUpTo then covers

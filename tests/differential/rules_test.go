@@ -18,8 +18,8 @@ import (
 //     have an expiry, which violates section 4.1.0 of MQTT 5.0. It also loses the fact that a
 //     PUBREC arrived, so the PUBLISH is resent, which violates [MQTT-4.3.3-6]. See model.survives
 //     and generator.restart.
-//   - With queue_qos0_messages, a client that resumes with a Receive Maximum of 1 gets a queued QoS 0
-//     message, but not the QoS 1 message behind it. The scripts for that setting have no such limit.
+//   - With queue_qos0_messages, a client that resumes with a Receive Maximum of 1 gets a queued
+//     QoS 0 message, but not the QoS 1 message behind it. Those scripts have no such limit.
 //
 // For the same reason, the scripts avoid one permitted difference in rocketmqtt's behavior. A
 // message that is reassigned within a shared subscription (see below) is sent with the

@@ -22,7 +22,7 @@ type dropCause struct {
 var dropCauses = []dropCause{
 	{
 		drop.Full, "full", "with QoS 0 for clients that read too slowly",
-		"use QoS 1, or queueQos0 and a persistent session, so that the messages wait, or make the slow clients read faster (rocketmqtt top)",
+		"use QoS 1, or queueQos0 and persistent sessions, so that messages wait, or make the slow clients read faster (rocketmqtt top)",
 	},
 	{
 		drop.TooLarge, "too_large", "above a client's Maximum Packet Size",

@@ -102,8 +102,11 @@ func (t *responseTopic) forgetLocked(c *call) {
 
 // Deliver implements router.Target.
 func (t *responseTopic) Deliver(rec *store.Record, _ []*router.Subscription) {
+	if rec.HasEarlyCopy { // that copy is the reply
+		return
+	}
 	var p mqtt.Properties
-	if rec.HasEarlyCopy || receipt.IsMarked(rec) || p.Decode(rec.Forward) != nil { // a command is no reply
+	if receipt.IsMarked(rec) || p.Decode(rec.Forward) != nil { // a command is no reply
 		return
 	}
 	t.mu.Lock()

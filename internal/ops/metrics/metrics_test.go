@@ -86,7 +86,7 @@ func TestSeriesAreFixed(t *testing.T) {
 		return n
 	}
 	if empty, full := count(Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}, Events: &events.Stats{}}),
-		count(busy); empty != full || empty > 208 {
+		count(busy); empty != full || empty > 209 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }

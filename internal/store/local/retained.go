@@ -149,8 +149,8 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 			return nil, after, err
 		}
 		for i := range recs {
-			if recs[i].QoS == 0 {
-				recs[i].Offset, recs[i].Queued, recs[i].HasEarlyCopy = -1, false, false // QoS 0 messages are delivered without an offset
+			if r := &recs[i]; r.QoS == 0 { // such messages are delivered without an offset
+				r.Offset, r.Queued, r.HasEarlyCopy = -1, false, false
 			}
 		}
 		return recs, next, nil

@@ -11,7 +11,8 @@ import (
 func (s *Store) newRetirer() *retire.Retirer {
 	o := &s.opts
 	return retire.New(retire.Options{
-		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Source: s.source, Clock: o.Clock, CopyLists: s.copyLists, QueuesQoS0: s.QueuesQoS0,
+		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Source: s.source, Clock: o.Clock, CopyLists: s.copyLists,
+		QueuesQoS0:      s.QueuesQoS0,
 		ReplacedBrokers: o.ReplacedBrokers, RouteInterval: o.RouteInterval, HeartbeatInterval: o.Timers.HeartbeatInterval,
 	})
 }
