@@ -23,7 +23,7 @@ const (
 
 // LoggedPage is one page of the messages in the log.
 type LoggedPage struct {
-	Messages   []Seen `json:"messages" doc:"The messages, newest first. A standalone broker does not log QoS 0 messages."`
+	Messages   []Seen `json:"messages" doc:"The messages, newest first. A standalone broker logs QoS 0 only with queueQos0."`
 	Next       string `json:"next,omitempty" doc:"Pass this as before to get older messages. Absent once the start of the log has been reached."`
 	Incomplete bool   `json:"incomplete,omitempty" doc:"True if the search ran out of time or part of the log was unavailable. Continuing with next finds the remaining messages, which may be newer than some on this page."`
 }

@@ -45,7 +45,7 @@ func (p *messagesPage) historyLinks(mayHaveQoS0 bool) node {
 		el("p.pages", when(!p.Live, el("a", href(p.Link("before", "")), "Back to the live view")),
 			when(p.Older != "", el("a", href(p.olderLink()), "Older messages"))),
 		when(mayHaveQoS0 && !p.Coverage.Clustered,
-			el("p.note", "QoS 0 messages are not stored, so they appear only while this page is open.")))
+			el("p.note", "QoS 0 messages appear only while this page is open, unless queueQos0 lists their topic.")))
 }
 
 func (p *messagesPage) olderLink() string {

@@ -41,7 +41,7 @@ func (c *messagesList) Execute(ctx context.Context, e *Env) error {
 	list := pages{
 		path: "/messages/history", query: params("filter", c.Filter), field: "messages", cursor: "before", size: 100, limit: c.Limit,
 	}
-	empty := fmt.Sprintf("No messages in the log match %q. A standalone broker does not log QoS 0 messages.", c.Filter)
+	empty := fmt.Sprintf("No messages in the log match %q. A standalone broker logs QoS 0 only with queueQos0.", c.Filter)
 	return messageView(empty).printPages(ctx, e, list)
 }
 
