@@ -23,13 +23,13 @@ type backlog struct {
 	lastRead  store.Queue // the queue that was read last, so that the queues take turns
 	returning bool        // the session was resumed and has not caught up yet; see link.taskQueue
 	pause     cursor.Pause
+	tries     uint8        // see cursor.List.Join
 	queued    int32        // how many messages before queuedBelow this connection has read
 	query     *store.Query // the query for catch-up reads; nil while the session is live
 	queryOf   *subIndex    // the subscriptions that query was built from
 	// The queue limit applies to the messages below queuedBelow. That is where the log ended when
 	// the session was resumed, or when Consumer.LimitQueue last applied the limit.
 	queuedBelow []store.Position
-	tries       int // see cursor.List.Join
 }
 
 func (b *backlog) noteReturningLocked() { b.returning = true }

@@ -249,7 +249,7 @@ func (l List) FallBack(spread []store.Queue, done func(store.Queue) int64) {
 // queues. They switch together, because live messages from one queue would overtake the backlog of
 // the others. tries counts the pages after which they could not all switch. Once it reaches
 // joinTries, each cursor may switch on its own.
-func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
+func (l List) Join(p *Page, next func(store.Queue) int64, tries *uint8) {
 	reached := func(at store.Position) bool { return at.Offset >= next(at.Queue) }
 	all := !slices.ContainsFunc(p.Next, func(at store.Position) bool { return !reached(at) })
 	if !all && p.Ended {

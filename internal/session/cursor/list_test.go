@@ -41,7 +41,7 @@ func TestResumeBeginsAtEarliestStart(t *testing.T) {
 // found nothing more to read, and not because their backlog is long.
 func TestJoinTogether(t *testing.T) {
 	var l List
-	tries := 0
+	var tries uint8
 	join := func(second int64, ended bool) (live int) {
 		l = List{{Queue: 1, Next: 10}, {Queue: 2, Next: second}}
 		l.Join(&Page{Next: l.Positions(nil), Ended: ended}, func(store.Queue) int64 { return 10 }, &tries)

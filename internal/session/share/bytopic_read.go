@@ -301,7 +301,7 @@ func (d *byTopic) finishPageLocked(l *lane, pg *cursor.Page) {
 		c.Next = max(c.Next, at.Offset)
 	}
 	// With a count of 0, the queues of a page only ever switch to live delivery together.
-	l.cursors.Join(pg, d.g.opts.Store.Next, new(int))
+	l.cursors.Join(pg, d.g.opts.Store.Next, new(uint8))
 }
 
 // beginPage resolves the cursors that were known only by time, and reports whether the page starts

@@ -22,7 +22,7 @@ type roundRobin struct {
 
 	query    store.Query // the query for catch-up reads
 	lastRead store.Queue // the queue that was read last
-	tries    int         // see cursor.List.Join
+	tries    uint8       // see cursor.List.Join
 	retrying bool        // the retry timer is running
 	pause    cursor.Pause
 }

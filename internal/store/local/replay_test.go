@@ -46,8 +46,8 @@ func TestInterruptedReplayAppliesNoChangeTwice(t *testing.T) {
 
 	// A record of a newer release ends the first replay.
 	disk := vfs.NewMem()
-	_, err := openScript(t, disk, append(records, script([]byte{99}, [][]byte{nil})...))
-	if !errors.Is(err, store.ErrCorrupt) || !strings.Contains(err.Error(), "unknown kind 99") {
+	_, err := openScript(t, disk, append(records, script([]byte{31}, [][]byte{nil})...))
+	if !errors.Is(err, store.ErrCorrupt) || !strings.Contains(err.Error(), "unknown kind 31") {
 		t.Fatalf("Open returned %v", err)
 	}
 
