@@ -40,6 +40,8 @@ type broker struct {
 	rocketmq *rocketMQ    // nil if the broker is standalone
 	repairs  []func()     // end the current faults
 	heapUsed atomic.Int64 // what the nodes measure, in percent of their budget
+
+	slowUntil atomic.Int64 // see slowDisk
 }
 
 // A process is one node, across its restarts.
@@ -219,7 +221,7 @@ func (p *process) start() {
 	started := make(chan struct{})
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
-		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.systemTime},
+		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: slowDisk{p.disk, &p.slowUntil}, Wall: p.systemTime},
 		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		Repair:    p.needsRepair,
 		Validator: p.validator(),
@@ -250,6 +252,11 @@ func (p *process) start() {
 func (p *process) stop(crash bool) {
 	p.collectDrops()
 	p.current.ready.to, p.current.killed = p.w.now(), crash
+	for _, c := range p.clients() {
+		if c.conn != nil && c.conn.node == p.current {
+			c.conn.endedIdle = !p.w.busy && !p.lostPower()
+		}
+	}
 	if crash {
 		p.host.Unplug()
 		p.disk.Crash()

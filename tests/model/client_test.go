@@ -38,6 +38,7 @@ type client struct {
 	withheld []*mqtt.Ack
 	unsent   []*mqtt.Ack // what it withheld when its last connection ended
 	fuse     fuse
+	meter    meter
 
 	withheldSince instant
 	unanswered    int // the QoS 1 and 2 deliveries that the broker certainly sees as in flight

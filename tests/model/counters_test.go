@@ -25,7 +25,8 @@ func (p *process) readCounters() (ok bool) {
 	next := counters{p.w.now(), map[string]int{}}
 	for line := range strings.Lines(string(page)) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if value == "0" || !strings.HasPrefix(series, "rocketmqtt_") || !strings.Contains(series, "dropped") {
+		countsDrops := strings.Contains(series, "dropped") || series == unqueuedCounter
+		if value == "0" || !strings.HasPrefix(series, "rocketmqtt_") || !countsDrops {
 			continue
 		}
 		p.w.tracef("%s %s", series, value)

@@ -85,7 +85,8 @@ func (p *process) findLeftovers() (left []string) {
 	hidden, _, err := sessions.(store.Directory).Clients(&store.ClientQuery{Prefix: store.EventPrefix, Limit: 1000})
 	p.w.must("list the hidden sessions", err)
 	for _, c := range hidden {
-		if !strings.HasPrefix(c.Client, store.NameKey("")) { // a name stays reserved for its user
+		// A name stays reserved for its user, and a cluster remembers that it has had queueQos0.
+		if !strings.HasPrefix(c.Client, store.NameKey("")) && c.Client != store.QueuedKey {
 			left = append(left, c.Client)
 		}
 	}

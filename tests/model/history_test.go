@@ -50,11 +50,14 @@ type site struct {
 	clustered bool
 	membership
 
+	queuesQoS0 bool // it has queueQos0 at some time
+
 	faults      spans // a node was down, or something that it depends on
 	outages     spans // a node was down, or could not reach RocketMQ
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
 	quotas      spans // the fills that were quotas
+	slowSyncs   spans // the syncs of its log were slow
 	shortages   spans // its nodes were close to memoryLimit
 	slowViews   spans // its nodes read the retained message log slowly
 	drains      spans // a drain may have been disconnecting clients
@@ -141,7 +144,8 @@ type connection struct {
 	ending ending
 	reason mqtt.ReasonCode // in the broker's DISCONNECT
 
-	drained bool // it was open when a drain of its node began to disconnect clients
+	endedIdle bool // a step ended it while the brokers had nothing to do
+	drained   bool // it was open when a drain of its node began to disconnect clients
 
 	skipped instant // when an MQTT 3 client first sent a message that gets no answer, or 0
 }
@@ -188,7 +192,7 @@ type subscription struct {
 func (s *subscription) shared() bool { return s.name != s.filter }
 
 // hasBacklog reports whether messages wait for s in its own session.
-func (s *subscription) hasBacklog() bool { return s.qos > 0 && !s.shared() }
+func (s *subscription) hasBacklog() bool { return (s.qos > 0 || s.keepsQueued()) && !s.shared() }
 
 func (s *subscription) inherit(ended []*subscription) {
 	s.inherits = append(s.inherits, where(ended, func(e *subscription) bool { return !slices.Contains(s.inherits, e) })...)

@@ -128,7 +128,8 @@ func shortScripts() (paths []string) {
 		lenient-copies lenient-full-disk lost-clients-expire
 		member-without-grant memory-short mixed-qos-order replay-by-new-holder restore-keeps-revocations
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
-		programs-standalone programs-storm purge queue-limit-disk repair-keeps-intact-messages
+		programs-standalone programs-storm purge queue-limit-disk queued-qos0-edits queued-qos0-slow-disk
+		repair-keeps-intact-messages
 		replay-across-hole restore-releases-packet-ids rewind-standalone subscribe-during-outage
 		topic-only-on-retired-broker unlisted-topic-keeps-backlog users-standalone
 		webhook-crash-standalone`) {

@@ -20,7 +20,7 @@ func (o *oracle) checkLostBacklogs(site *site) {
 		for _, s := range where(d.sessions, func(s *session) bool { return s.expiry > 0 && s.mayExpire() <= o.end+site.lag() }) {
 			certain = append(certain, o.expiredWith(s)...)
 			for _, sub := range s.subscriptions {
-				mayWait := func(m *message) bool { return m.qos > 0 && (sub.mayGet(m) || sub.mayGetRetained(m)) }
+				mayWait := func(m *message) bool { return (m.qos > 0 || m.mayQueue) && (sub.mayGet(m) || sub.mayGetRetained(m)) }
 				for _, m := range where(o.messages, mayWait) {
 					possible += max(m.copies, 1)
 				}
@@ -62,8 +62,9 @@ func (o *oracle) expiredWith(s *session) []*message {
 	return where(o.messages, func(m *message) bool {
 		return m.published.from > left && slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool {
 			pending := span{m.published.from, offline.to}
-			return sub.hasBacklog() && m.qos > 0 && o.mustGet(sub, m) && m.published.to+d.site.lag() < min(sub.certain.to, s.mayExpire()) &&
-				o.reasonsToDrop(sub, m, pending) == 0 && !sub.rewinds().maySkip(m, pending.to)
+			waits := min(m.qos, sub.qos) > 0 || sub.mustWaitAtQoS0(m)
+			return waits && !sub.shared() && o.mustGet(sub, m) && m.published.to+d.site.lag() < min(sub.certain.to, s.mayExpire()) &&
+				o.reasonsToDrop(sub, m, pending)&^full == 0 && !sub.rewinds().maySkip(m, pending.to)
 		})
 	})
 }

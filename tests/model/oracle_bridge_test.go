@@ -77,7 +77,11 @@ func (o *oracle) lowestRuleQoS(m *message, t instant) int {
 
 // crossingQoS returns the lowest QoS at which m may have crossed, or unmatched.
 func (o *oracle) crossingQoS(m *message) int {
-	return min(int(m.qos), o.lowestRuleQoS(m, o.crossing(m).to))
+	rule := o.lowestRuleQoS(m, o.crossing(m).to)
+	if m.qos == 0 && m.mustQueue {
+		return rule
+	}
+	return min(int(m.qos), rule)
 }
 
 // mustCross reports whether the bridge has to forward m. It ends up on its first address, so it
@@ -101,7 +105,7 @@ func (o *oracle) mayExceedBridgeQueue(c *consumer, m *message, pending span) boo
 	}
 	queued := 0
 	for _, n := range o.messages {
-		if n.qos > 0 && !n.rejected && n.published.from <= pending.to && o.mayCollect(c, n) &&
+		if (n.qos > 0 || n.mayQueue) && !n.rejected && n.published.from <= pending.to && o.mayCollect(c, n) &&
 			(o.pendingFor(c, n).to+checkpointDelay >= pending.from || o.bridgeResets.overlaps(span{n.sent.from, pending.to})) {
 			queued += max(n.copies, 1)
 			if queued > limit {
@@ -184,7 +188,7 @@ func (o *oracle) bridgeKeepsOrder(d *delivery) bool {
 		return false
 	}
 	got := o.witnessed(m, to)
-	return !o.operatorMayRepeat(m) && (len(got) == 1 || (len(got) > 1 && got[0] == d)) && (m.qos == 0 || o.mustCross(m))
+	return !o.operatorMayRepeat(m) && (len(got) == 1 || (len(got) > 1 && got[0] == d)) && ((m.qos == 0 && !m.mayQueue) || o.mustCross(m))
 }
 
 // witnessMayMiss reports whether a remote message may have come in without reaching the witness.
@@ -250,10 +254,13 @@ func (o *oracle) checkCrossings(m *message, s *site, got []*delivery) {
 		o.report("forwarded without a rule", "%v reached %s at %v", m, s.name, got[0].sent.to)
 	}
 	got = where(got, func(d *delivery) bool { return !d.retained })
+	for _, d := range got {
+		o.checkForwardedQoS(d)
+	}
 	if len(got) < 2 {
 		return
 	}
-	if m.qos == 2 && !o.mayResend(got[0]) {
+	if (m.qos == 2 || (m.qos == 0 && m.mustQueue && !m.retain && o.crossingQoS(m) == 2)) && !o.mayResend(got[0]) {
 		o.report("QoS 2 forwarded twice", "%v reached %s at %v and %v", m, s.name, got[0].sent.to, got[1].sent.to)
 	}
 	if last := got[len(got)-1]; o.replaced(m, s, last.sent.from) {

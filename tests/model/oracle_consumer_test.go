@@ -87,7 +87,8 @@ func (o *oracle) mayCollect(c *consumer, m *message) bool {
 // returned reasons.
 func (o *oracle) dutyOf(c *consumer, m *message) (reasons reason, due bool) {
 	local := o.sites[0]
-	if qos, _ := o.ruleQoS(c, m, m.publishedAt(local).to); qos <= 0 || m.qos == 0 || !m.accepted || m.from.site != local {
+	qos, _ := o.ruleQoS(c, m, m.publishedAt(local).to)
+	if qos == unmatched || (min(qos, int(m.qos)) == 0 && !m.mustQueue) || !m.accepted || m.from.site != local {
 		return 0, false
 	}
 	pending := o.pendingFor(c, m)
@@ -96,6 +97,10 @@ func (o *oracle) dutyOf(c *consumer, m *message) (reasons reason, due bool) {
 		return 0, false
 	}
 	lowest, _ := o.ruleQoS(c, m, pending.to)
+	// What a bridge forwards at QoS 0 is lost if its connection breaks.
+	if (qos == 0 || (lowest == 0 && m.qos == 0)) && o.stalls[c.kind].overlaps(pending) {
+		return 0, false
+	}
 	yields := removed && c.kind != handlerKind && !local.clustered && o.mayLackSpace(pending)
 	return o.reasonsToDiscard(c, m, pending) | deleted.when(yields) | unmapped.when(lowest == unmatched), true
 }

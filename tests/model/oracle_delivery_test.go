@@ -60,9 +60,12 @@ func (s *subscription) mayGetRetained(m *message) bool {
 }
 
 // mustGet reports whether s was certainly entitled to m when m was published or replayed.
-func (o *oracle) mustGet(s *subscription, m *message) bool {
+func (o *oracle) mustGet(s *subscription, m *message) bool { return m.accepted && o.isEntitled(s, m) }
+
+// isEntitled is mustGet for a message that the broker may not have accepted.
+func (o *oracle) isEntitled(s *subscription, m *message) bool {
 	site := s.session.device.site
-	if !m.accepted || m.beforeImport || m.size == 0 || m.from.site != site || !s.covers(m) {
+	if m.beforeImport || m.size == 0 || m.from.site != site || !s.covers(m) {
 		return false
 	}
 	return s.certain.from < m.published.from ||
@@ -96,7 +99,7 @@ func (o *oracle) checkDeliveries(s *session) {
 			o.report("rejected message delivered", "%s received %v at %v", name, m, d.sent.to)
 		case d.sent.to+time.Millisecond < m.published.from:
 			o.report("delivered early", "%s received %v at %v", name, m, d.sent.to)
-		case len(d.routes) == 0 || d.qos > o.maxQoS(m, d.sent.to):
+		case len(d.routes) == 0 || d.qos > o.maxQoS(m, site, d.sent.to):
 			o.report("delivered without subscription", "%s received %v at %v", name, m, d.sent.to)
 		case !o.mayRead(d.routes[0], m, d.sent).ever:
 			o.report("delivered without permission", "%s received %v at %v", name, m, d.sent.to)
@@ -164,7 +167,9 @@ func (o *oracle) checkOrder(s *session) {
 func (o *oracle) mayBeReread(d, passed *delivery) bool {
 	return d.session.device.site.outages.overlaps(span{passed.sent.from, d.sent.to}) &&
 		slices.ContainsFunc(d.routes, func(sub *subscription) bool {
-			return o.reasonsToDrop(sub, d.message, span{d.message.published.from, passed.sent.to})&(denied|queueLimit) != 0
+			before := span{d.message.published.from, passed.sent.to}
+			return o.reasonsToDrop(sub, d.message, before)&(denied|queueLimit) != 0 ||
+				(sub.mayWaitAtQoS0(d.message) && d.qos == 0 && d.session.mayBeLostInTransit(d.message, before))
 		})
 }
 
@@ -204,8 +209,11 @@ func (o *oracle) mayEndWithBacklog(s *session, m *message, pending span) bool {
 // UNSUBSCRIBE, any matching subscription does. Otherwise, next has to be the renewal that ended s.
 func (s *subscription) passesTo(next *subscription, m *message) bool {
 	end := s.certain.to
+	waits := func(sub *subscription) bool {
+		return !sub.shared() && (min(m.qos, sub.qos) > 0 || sub.mustWaitAtQoS0(m))
+	}
 	switch {
-	case m.qos == 0 || !s.hasBacklog() || !next.hasBacklog() || !next.covers(m) || next.certain.to <= max(end, next.certain.from):
+	case !waits(s) || !waits(next) || !next.covers(m) || next.certain.to <= max(end, next.certain.from):
 		return false
 	case s.unsubscribed:
 		return next.certain.from < end
@@ -237,11 +245,15 @@ func (s *subscription) holders(m *message, t instant) []*subscription {
 func (o *oracle) checkCompleteness(s *session) {
 	d := s.device
 	for _, m := range o.messages {
-		for _, sub := range where(s.subscriptions, func(sub *subscription) bool { return !sub.shared() && o.mustGet(sub, m) }) {
+		if !m.accepted && !m.needsSpace {
+			continue
+		}
+		for _, sub := range where(s.subscriptions, func(sub *subscription) bool { return !sub.shared() && o.isEntitled(sub, m) }) {
 			pending := span{m.published.from, d.deadline(max(m.published.to, sub.certain.from))}
 			qos, holders := min(m.qos, sub.qos), sub.holders(m, pending.to)
+			waits := (m.mustQueue || m.needsSpace) && sub.keepsQueued()
 			if holders == nil || pending.to >= o.end || m.published.to >= sub.certain.to ||
-				(qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending))) {
+				(qos == 0 && !waits && (!m.accepted || d.absences.overlaps(pending) || d.site.disturbed(pending))) {
 				continue
 			}
 			var reasons reason
@@ -251,6 +263,10 @@ func (o *oracle) checkCompleteness(s *session) {
 				reasons |= o.reasonsToDrop(holder, m, pending)
 				skipped = skipped || holder.rewinds().maySkip(m, pending.to)
 			}
+			if waits && qos == 0 {
+				reasons &^= full
+				skipped = skipped || s.mayBeLostInTransit(m, pending)
+			}
 			got := where(s.deliveriesOf(m), func(d *delivery) bool {
 				// A program that dispatches by identifier ignores the other subscriptions' copies.
 				isForSub := len(d.ids) == 0 || sub.isNamedBy(d.ids)
@@ -258,9 +274,13 @@ func (o *oracle) checkCompleteness(s *session) {
 			})
 			switch {
 			case skipped:
+			case m.needsSpace:
+				o.unqueued[m] = o.unqueued[m] || (reasons == 0 && len(s.deliveriesOf(m)) == 0)
 			case reasons != 0 && len(s.deliveriesOf(m)) == 0:
 				o.noteMiss(miss{m, s, reasons, pending.to})
 			case reasons != 0:
+			case len(got) == 0 && qos == 0 && waits:
+				o.report("queued message lost", "%s never received %v through %s", d.name, m, sub.name)
 			case len(got) == 0 && qos == 0 && o.mayEndWithBacklog(s, m, pending):
 			case len(got) == 0 && qos == 0:
 				o.report("QoS 0 message lost", "%s kept up, but never received %v", d.name, m)
@@ -281,7 +301,7 @@ func (o *oracle) checkGroups(site *site) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		o.checkOrderedGroup(site, name, groups[name])
 		for _, m := range o.messages {
-			if m.from.site == site && m.qos > 0 && m.size > 0 && !m.beforeImport && groups[name][0].covers(m) {
+			if m.from.site == site && (m.qos > 0 || m.mustQueue) && m.size > 0 && !m.beforeImport && groups[name][0].covers(m) {
 				o.checkGroup(name, groups[name], m)
 			}
 		}
@@ -303,7 +323,7 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 		if !sub.mayGet(m) {
 			continue
 		}
-		reasons := o.reasonsToDrop(sub, m, span{m.published.from, o.end})
+		reasons := o.reasonsToDrop(sub, m, span{m.published.from, o.end}) &^ full.when(m.mustQueue)
 		if sub.certain.from < sub.certain.to {
 			exists = append(exists, sub.certain.widen(-1))
 			if reasons&^sharedGone == 0 {
@@ -350,7 +370,8 @@ func (o *oracle) mayLoseInTransit(sub *subscription, members []*subscription, m 
 	}
 	dispatching.end(sub.possible.to)
 	return slices.ContainsFunc(d.connections, func(c *connection) bool {
-		return dispatching.overlaps(span{c.ended.from, c.ended.to + site.lag()})
+		return dispatching.overlaps(span{c.ended.from, c.ended.to + site.lag()}) &&
+			(!m.mustQueue || due != m.published || c.mayLoseAtEnd(m))
 	})
 }
 

@@ -59,7 +59,7 @@ func (o *oracle) reasonsToDrop(sub *subscription, m *message, pending span) (r r
 	r |= full.when(qos == 0 && o.mayBeCongested(sub.session, pending))
 	r |= expired.when(m.mayHaveExpired(pending.to))
 	r |= tooLarge.when(d.maxPacket > 0 && m.size > d.maxPacket/2)
-	r |= queueLimit.when(qos > 0 && !sub.shared() && o.mayExceedQueue(sub.session, m, pending))
+	r |= queueLimit.when((qos > 0 || sub.mayWaitAtQoS0(m)) && !sub.shared() && o.mayExceedQueue(sub.session, m, pending))
 	r |= sharedGone.when(qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
 	r |= denied.when(!o.mayRead(sub, m, pending).always)
 	r |= noReader.when(sub.shared() && r&denied != 0)
@@ -82,18 +82,25 @@ func (o *oracle) mayBeCongested(s *session, during span) bool {
 func (o *oracle) mayExceedQueue(s *session, m *message, pending span) bool {
 	limit := o.queueLimit("broker", pending)
 	return limit > 0 && slices.ContainsFunc(s.device.connections, func(c *connection) bool {
-		if c.resumes != s || !c.opened.overlaps(pending) {
-			return false
-		}
-		queued := 0
-		for _, n := range o.messages {
-			if n.qos > 0 && !n.rejected && n.published.from <= c.opened.to && !s.hadFinished(n, c.opened.from) &&
-				slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool { return sub.mayGet(n) }) {
-				queued += max(n.copies, 1)
-			}
-		}
-		return queued > limit || len(o.sites) > 1 // a bridge adds duplicates and notifications
+		// A bridge adds duplicates and notifications.
+		return c.resumes == s && c.opened.overlaps(pending) && (len(o.sites) > 1 || o.maxQueuedFor(c) > limit)
 	})
+}
+
+// maxQueuedFor returns how many messages may have been waiting when c resumed its session.
+func (o *oracle) maxQueuedFor(c *connection) int {
+	queued, isKnown := o.queued[c]
+	if isKnown {
+		return queued
+	}
+	for _, n := range o.messages {
+		if (n.qos > 0 || n.mayQueue) && !n.rejected && n.published.from <= c.opened.to && !c.resumes.hadFinished(n, c.opened.from) &&
+			slices.ContainsFunc(c.resumes.subscriptions, func(sub *subscription) bool { return sub.mayGet(n) }) {
+			queued += max(n.copies, 1)
+		}
+	}
+	o.queued[c] = queued
+	return queued
 }
 
 // hadFinished reports whether the broker knew at t that the session had received m. A crash makes

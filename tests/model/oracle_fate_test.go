@@ -12,6 +12,7 @@ type fate struct {
 	recurs             bool // a restore or the bridge may publish it again on its own broker
 	arrived            span // when the broker took it from its publisher
 	published          span // when it was matched against the subscriptions
+	queuing
 }
 
 // timerSlack is how late the broker's timers may fire.
@@ -32,6 +33,7 @@ func (o *oracle) decideFates() {
 		o.applyRollbacks(m)
 		m.applyDamage()
 		m.recurs = m.recurs || o.mayReturn(m)
+		o.decideQueuing(m)
 	}
 }
 

@@ -4,10 +4,14 @@ import "cmp"
 
 // mustPrecede reports whether a session must receive d before other, both for the first time. The
 // order of one publisher and topic holds across QoS levels, except that a QoS 0 delivery does not
-// wait for a subscriber's backlog.
+// wait for a subscriber's backlog unless it is queued.
 func (o *oracle) mustPrecede(d, other *delivery) bool {
 	m, n := d.message, other.message
+	isQueued := func(d *delivery) bool { return d.routes != nil && d.routes[0].mustWaitAtQoS0(d.message) }
+	hasCrossed := m.from.site != d.session.device.site
 	switch {
+	case (other.qos == 0 || (hasCrossed && n.qos == 0)) && mayOvertakeQueued(n, m) && (hasCrossed || o.mayBeInBacklog(d, other.sent.to)):
+		return false
 	case d.qos == other.qos && m.qos == n.qos:
 		return m.precedes(n)
 	case m.from != n.from || m.from.site != d.session.device.site || !m.precedesAtAnyQoS(n):
@@ -16,11 +20,11 @@ func (o *oracle) mustPrecede(d, other *delivery) bool {
 	case m.qos != n.qos && m.copies > 1 && m.arrived.overlaps(n.arrived) && o.mayBeFull(m.arrived):
 		return false
 	// Catch-up can read a batch from the log while the router is still delivering that batch.
-	case d.qos == 0 && other.qos > 0 && d.sent.overlaps(other.sent) && o.mayBeInBacklog(other, other.sent.to):
+	case d.qos == 0 && other.qos > 0 && !isQueued(d) && d.sent.overlaps(other.sent) && o.mayBeInBacklog(other, other.sent.to):
 		return false
 	}
 	d = d.withQoSOfOtherCopies()
-	return d.qos == 0 || other.qos > 0 || !o.mayBeInBacklog(d, other.sent.to)
+	return d.qos == 0 || other.qos > 0 || isQueued(other) || !o.mayBeInBacklog(d, other.sent.to)
 }
 
 // mayBeInBacklog reports whether d may have been waiting in the log for its subscriber at time t.

@@ -71,7 +71,7 @@ func (o *oracle) neededUntil(m *message) instant {
 	}
 	for _, sub := range o.subscriptionsAt(local) {
 		// A group keeps its backlog whatever the QoS of its members is.
-		if (sub.qos == 0 && !sub.shared()) || !sub.mayGet(m) ||
+		if (sub.qos == 0 && !sub.shared() && !sub.mayWaitAtQoS0(m)) || !sub.mayGet(m) ||
 			(o.setup.text("acl") == "file" && !o.mayRead(sub, m, since(m.sent.from)).ever && !o.mayBeKeptOut(sub, since(m.sent.from))) {
 			continue
 		}

@@ -17,13 +17,17 @@ type oracle struct {
 	crowded spans                // the messages that were still needed may have filled the store
 	stalls  map[string]spans     // by kind of consumer
 	needed  map[*message]instant // the results of neededUntil, if the store has a limit
+	queued  map[*connection]int  // the results of maxQueuedFor
 	missing []miss
+
+	unqueued map[*message]bool // only a lack of space explains why a session has missed them
 
 	excluded exclusions
 }
 
 func check(h *history, excluded exclusions) []finding {
-	o := &oracle{history: h, needed: map[*message]instant{}, excluded: excluded}
+	o := &oracle{history: h, needed: map[*message]instant{}, queued: map[*connection]int{}, excluded: excluded}
+	o.unqueued = map[*message]bool{}
 	for e, times := range excluded {
 		if e.from == "groups" { // such a member counts as offline
 			e.device.absences = append(e.device.absences, times...)
@@ -67,6 +71,7 @@ func check(h *history, excluded exclusions) []finding {
 	for _, p := range o.programs {
 		o.checkProgram(p)
 	}
+	o.checkQueued()
 	o.checkCommands()
 	o.checkBridge()
 	o.checkWebhooks()
@@ -124,12 +129,14 @@ func (d *device) deadline(t instant) instant {
 // mayExpire returns the earliest time at which the session ends unless it is resumed.
 func (s *session) mayExpire() instant { return s.lastConnection().earliestEnd() + s.expiry }
 
-// earliestEnd allows for a crash, after which the broker knows only when it was last alive.
+// earliestEnd allows for a crash, after which the broker knows only when it was last alive. It also
+// allows for a slow sync between the end of a connection and the closing of its socket.
 func (c *connection) earliestEnd() instant {
-	if site := c.session.device.site; site.clustered && site.disturbed(c.ended) {
+	site := c.session.device.site
+	if site.clustered && site.disturbed(c.ended) {
 		return c.opened.from
 	}
-	return c.ended.from
+	return max(site.slowSyncs.gapBefore(c.ended.from, 0), c.opened.from)
 }
 
 // A permission says whether something was allowed throughout a span, and at any time in it.
@@ -187,22 +194,30 @@ func matches(filter, topic string) bool {
 func (o *oracle) checkConnections(d *device) {
 	for i, c := range d.connections {
 		o.checkLenientConnection(d, c)
-		barred := d.bans.overlaps(c.ended.widen(d.site.lag())) || o.mayBeRevoked(c)
 		switch {
 		case c.session != nil:
 			o.checkSessionPresent(d, c, d.connections[:i])
 			o.checkBans(d, c)
 			o.checkStoredUser(c)
-			stalled := c.ended.from < c.ended.to
-			byOperator := c.drained || d.kicks.overlaps(c.ended.widen(d.site.lag()))
-			if c.ending == closed && !barred && !stalled && !byOperator && !c.mayEndForSkip() && !o.impaired(d.site, c.ended) {
+			if c.ending == closed && !o.hasOtherCauseToEnd(d, c) && !o.impaired(d.site, c.ended) {
 				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
 			}
-		case c.ending != closed || barred || d.site.mayRefuse(c):
+		case c.ending != closed || o.mayBeBarred(d, c) || d.site.mayRefuse(c):
 		case c.will == nil || o.mayWrite(c.will, c.opened).always:
 			o.report("connection refused without cause", "%s at %v", d.name, c.opened.from)
 		}
 	}
+}
+
+func (o *oracle) mayBeBarred(d *device, c *connection) bool {
+	return d.bans.overlaps(c.ended.widen(d.site.lag())) || o.mayBeRevoked(c)
+}
+
+// hasOtherCauseToEnd reports whether the broker may have closed c for a cause other than a fault.
+func (o *oracle) hasOtherCauseToEnd(d *device, c *connection) bool {
+	stalled := c.ended.from < c.ended.to
+	byOperator := c.drained || d.kicks.overlaps(c.ended.widen(d.site.lag()))
+	return stalled || byOperator || o.mayBeBarred(d, c) || c.mayEndForSkip()
 }
 
 // mayRefuse reports whether a fault allows a broker to refuse a CONNECT. A full disk does so only

@@ -36,9 +36,12 @@ func (o *oracle) checkPostings(c *consumer, postings []*posting) {
 		if rewinds.exclude(m, p.at) && m.qos > 0 && !isStoredValue(m) {
 			o.report("skipped message delivered", "%v received %v at %v", c, m, p.at)
 		}
-		passed := func(q *posting) bool { return m.precedes(q.message) && !isStoredValue(q.message) && !q.message.recurs }
+		passed := func(q *posting) bool {
+			n := q.message
+			return m.precedes(n) && !isStoredValue(n) && !n.recurs && (n.qos > 0 || !mayOvertakeQueued(n, m))
+		}
 		// A message that was rightly left out can still come with a rewind or after a crash.
-		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.mustDeliver(c, m) || (m.qos == 0 && !m.retain)) {
+		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.mustDeliver(c, m) || (m.qos == 0 && !m.retain && !m.mayQueue)) {
 			o.report("webhook out of order", "%v received %v late, at %v", c, m, p.at)
 		}
 		last[m] = p.at

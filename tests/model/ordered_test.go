@@ -92,7 +92,7 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 		}
 		// A crash can undo the loss of a message that was sent at most once.
 		reasons := g.reasonsToDrop(sub, d.message, pending)
-		if reasons&(denied|tooLarge) != 0 || (failed && (sub.qos == 0 || reasons&sharedGone != 0)) {
+		if reasons&(denied|tooLarge) != 0 || (failed && (min(sub.qos, d.message.qos) == 0 || reasons&sharedGone != 0)) {
 			return false
 		}
 	}
@@ -104,7 +104,7 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 	if d.qos == 2 && d.dup && d.session.device.mayPurge(pending) {
 		return false
 	}
-	return d.qos > 0 && !d.message.recurs && !g.site.relapses.overlaps(pending) &&
+	return (d.qos > 0 || d.message.mustQueue) && !d.message.recurs && !g.site.relapses.overlaps(pending) &&
 		exists.afterGap(pending.from, 0) > pending.to &&
 		!g.members[0].rewinds().mayRepeat(d.message, g.site) &&
 		!g.site.unordered.overlaps(span{pending.from - g.site.grace(), pending.to}) &&

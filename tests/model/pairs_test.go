@@ -15,7 +15,7 @@ type pair struct{ step, with string }
 
 // Lists of steps, features and faults, for the table of impossible pairs.
 const (
-	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
+	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock,slow-sync"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path,break-clock"
 	clusterSteps    = clusterFaults + ",promote,lose-users,show,drain," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"

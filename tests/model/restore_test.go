@@ -246,8 +246,12 @@ func copyDurably(to vfs.FS, dir string) error {
 }
 
 // maxQoS returns the highest QoS that m can have at t. A restored bridge does not learn the QoS of
-// the values that it reads back, and publishes them at QoS 1.
-func (o *oracle) maxQoS(m *message, t instant) byte {
+// the values that it reads back, and publishes them at QoS 1. A queued QoS 0 message is forwarded
+// at its rule's QoS.
+func (o *oracle) maxQoS(m *message, to *site, t instant) byte {
+	if m.qos == 0 && m.mayQueue && (to != o.sites[0] || m.recurs) {
+		return byte(max(o.highestRuleQoS(m, t), 1))
+	}
 	if m.retain && m.recurs && o.sites[0].recoveries().overlaps(span{0, t}) {
 		return max(m.qos, 1)
 	}

@@ -15,6 +15,7 @@ import (
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
 //	doom operation=N                      lose power at the Nth disk operation from now
 //	doom operation=N eio                  make the disk fail for a while instead
+//	slow-sync                             make the syncs of the log slow for a second
 //	damage [back=N] [size=SIZE] [crash]   stop, overwrite the block of the Nth record from the end
 //	                                      of the log, and start with --repair
 //	damage view                           overwrite a block of the view instead
@@ -95,6 +96,8 @@ func (w *world) dispatch(s step) {
 		b.node(s).drain(s)
 	case "doom":
 		b.node(s).doom(s)
+	case "slow-sync":
+		b.slowDownSyncs()
 	case "restore":
 		b.restore(s)
 	case "damage":
@@ -162,6 +165,7 @@ func (w *world) dispatch(s step) {
 //	publish MESSAGE [count=N] [paced]
 //	publish MESSAGE count=N mixed         count down through the QoS levels
 //	publish MESSAGE oversized             first send one that is too large
+//	meter [topic=TOPIC] [count=N]         keep publishing at QoS 0 during the next steps
 //	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
 //	unsubscribe [filter=FILTER] [group=NAME]
 //	request [topic=TOPIC] [expiry=SECONDS] [site=N] [named] [silent] [want=reply|true|false]
@@ -176,6 +180,9 @@ func (c *client) perform(s step) {
 	if c.conn == nil && slices.Contains([]string{"disconnect", "vanish", "stall", "resume"}, s.verb()) {
 		c.w.skip("the client is offline")
 		return
+	}
+	if c.conn != nil && slices.Contains([]string{"connect", "disconnect", "vanish"}, s.verb()) {
+		c.conn.endedIdle = !c.w.busy
 	}
 	switch s.verb() {
 	case "connect":
@@ -192,6 +199,8 @@ func (c *client) perform(s step) {
 		c.resume()
 	case "publish":
 		c.publish(s)
+	case "meter":
+		c.startMeter(s)
 	case "subscribe":
 		c.subscribe(s)
 	case "unsubscribe":

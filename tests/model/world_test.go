@@ -136,6 +136,10 @@ func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 		local.settings = append(local.settings, "maxFailedLogins=0")
 	}
 	w.noteSettings(w.settings)
+	local.queuesQoS0 = s.usesQueueQoS0()
+	if local.queuesQoS0 && w.settings.text("queueQos0") == "" {
+		w.noteSettings(step{"broker", "queueQos0=none"})
+	}
 	w.addBridge(s)
 	w.addWebhook(local)
 	for _, st := range s {
@@ -227,6 +231,7 @@ func (w *world) settle() {
 		w.busy = false
 		for _, c := range w.clients {
 			w.busy = (c.stalled == never && c.read()) || w.busy
+			w.busy = c.pollMeter() || w.busy
 		}
 		for _, l := range w.logins {
 			w.busy = w.readLogin(l) || w.busy
