@@ -195,6 +195,7 @@ func (n *searchNode) Failed() <-chan struct{}           { return nil }
 func (n *searchNode) Err() error                        { return nil }
 func (n *searchNode) Close() error                      { return nil }
 func (n *searchNode) Clustered() bool                   { return true }
+func (n *searchNode) QueuesQoS0() bool                  { return false }
 func (n *searchNode) Queues(string) []store.Queue       { return nil }
 func (n *searchNode) CountSessions() int64              { return n.c.Tally().Persistent() }
 func (n *searchNode) Usage() *store.Usage               { return &n.c.Tally().Usage }
