@@ -95,7 +95,15 @@ func (m *member) offerLocked(rec *store.Record, s *router.Subscription, group st
 		if (mayWait && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec))) || (!mayWait && m.conn.Congested()) {
 			return share.Full
 		}
-		m.out.sendQoS0(rec, &d)
+		switch {
+		case !rec.Queued:
+			m.out.sendQoS0(rec, &d)
+		// It must not wait in memory either. The end of the older exchange resumes the group.
+		case m.out.order.hasUnsentLocked(rec.Topic) || !m.out.retained.hasRoomToNoteLocked(rec):
+			return share.Full
+		default:
+			m.out.send(rec, &d)
+		}
 		m.out.releasePayloadsLocked()
 		return share.Sent
 	}

@@ -108,7 +108,7 @@ func (c *connection) mayLoseAtEnd(m *message) bool {
 	// The clock advances only when the client has read everything. So if it was reading, and c ended
 	// between two steps, only a message that was just being published can be lost.
 	if c.endedIdle && c.ended.from == c.ended.to {
-		return c.ended.overlaps(m.published)
+		return c.ended.overlaps(m.sent) || ((m.willOf != nil || m.delayed()) && c.ended.overlaps(m.published))
 	}
 	return m.published.from <= c.ended.to
 }
@@ -121,8 +121,16 @@ func (s *session) mayBeLostInTransit(m *message, pending span) bool {
 		isLater := func(d *delivery) bool {
 			return d.via == c && m.precedes(d.message) && d.message.mustQueue && d.isInTurn()
 		}
-		return isOfSession && c.ended.from <= pending.to && c.mayLoseAtEnd(m) && !slices.ContainsFunc(s.deliveries, isLater)
+		return isOfSession && c.ended.from <= pending.to && (c.mayLoseAtEnd(m) || s.maySendWithQoS2(m, c)) &&
+			!slices.ContainsFunc(s.deliveries, isLater)
 	})
+}
+
+// maySendWithQoS2 reports whether c may have ended while a QoS 0 copy of m was waiting for a QoS 2
+// copy to be recorded. The delivery had begun by then, and only the QoS 2 copy is sent again.
+func (s *session) maySendWithQoS2(m *message, c *connection) bool {
+	return s.device.site.disturbed(c.ended) && m.published.from <= c.ended.to &&
+		slices.ContainsFunc(s.deliveriesOf(m), func(d *delivery) bool { return d.qos == 2 && d.dup && d.via != c })
 }
 
 // isInTurn reports whether d came in the order of the log, through its session's own subscriptions.

@@ -182,7 +182,7 @@ func (c *client) perform(s step) {
 		return
 	}
 	if c.conn != nil && slices.Contains([]string{"connect", "disconnect", "vanish"}, s.verb()) {
-		c.conn.endedIdle = !c.w.busy
+		c.conn.endedIdle = !c.w.busy && !s.has("&")
 	}
 	switch s.verb() {
 	case "connect":
