@@ -311,6 +311,9 @@ func (c *client) subscribe(s step) {
 		if old.qos != sub.qos {
 			old.certain.end(now)
 		}
+		if old.qos > 0 && sub.qos == 0 {
+			old.handOverBacklog()
+		}
 	}
 	c.session.subscriptions = append(c.session.subscriptions, sub)
 	c.send(p)
@@ -326,14 +329,19 @@ func (c *client) unsubscribe(s step) {
 	for _, sub := range r.unsubscribe {
 		sub.unsubscribed = sub.unsubscribed || sub.certain.to == never
 		sub.certain.end(c.w.now())
-		for _, heir := range c.session.subscriptions {
-			if sub.hasBacklog() && heir.hasBacklog() && heir.name != name && heir.possible.to == never {
-				heir.inherit(sub.inherits)
-				heir.inherit([]*subscription{sub})
-			}
-		}
+		sub.handOverBacklog()
 	}
 	c.send(&mqtt.Unsubscribe{PacketID: r.id, Filters: [][]byte{[]byte(name)}})
+}
+
+// handOverBacklog records that the session's other subscriptions may inherit the backlog of s.
+func (s *subscription) handOverBacklog() {
+	for _, heir := range s.session.subscriptions {
+		if s.hasBacklog() && heir.hasBacklog() && heir.name != s.name && heir.possible.to == never {
+			heir.inherit(s.inherits)
+			heir.inherit([]*subscription{s})
+		}
+	}
 }
 
 func (c *client) subscriptionsNamed(name string) []*subscription {

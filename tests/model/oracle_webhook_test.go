@@ -119,7 +119,7 @@ func (o *oracle) checkPosting(c *consumer, p *posting) {
 // disconnect event, soon after the connection has ended and not before.
 func (o *oracle) checkEvents(d *device) {
 	events := where(o.events, func(e clientEvent) bool { return e.ClientID == d.name })
-	if len(events) == 0 {
+	if len(events) == 0 && len(d.sessions) > 0 {
 		o.report("client events missing", "%s has none", d.name)
 	}
 	for i, e := range events {

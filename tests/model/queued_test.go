@@ -52,9 +52,9 @@ func (g *generator) missQoS0() {
 	}
 	obstacles := []string{"disconnect " + client, "vanish " + client, "stall " + client + " reading"}
 	if g.enabled["disk"] && g.chance(60) {
-		g.add("repair") // a second fill would also take the space that the broker has reserved
+		g.add("repair") // two fills in a row would use up the ballast
 		g.add(g.oneOf(obstacles))
-		g.add("fill", "free="+g.pick(1, "300KB"))
+		g.add("fill free=300KB")
 		g.add("wait", g.maybe(50, "for=2"))
 		g.publishQoS0(publisher, topic)
 		g.add("repair")
