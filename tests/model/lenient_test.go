@@ -111,7 +111,10 @@ func (o *oracle) checkLenientSuback(sub *subscription) {
 	}
 	due := o.settled(d.site, d.deadline(sub.requested.from))
 	// Before an MQTT 3 client is disconnected for a refused publish, its subscriptions are refused.
-	canceled := sub.unsubscribed || (d.version != mqtt.V5 && sub.via.ending == closed && sub.via.ended.overlaps(at(sub.requested.to)))
+	canceled := d.version != mqtt.V5 && sub.via.ending == closed && sub.via.ended.overlaps(at(sub.requested.to))
+	for _, later := range sub.session.subscriptions[slices.Index(sub.session.subscriptions, sub):] {
+		canceled = canceled || (later.name == sub.name && later.unsubscribed && later.requested.from <= sub.requested.to)
+	}
 	switch {
 	case sub.refused && !canceled:
 		o.report("subscription refused on a full disk", "%s to %s at %v", d.name, sub.name, sub.requested.from)

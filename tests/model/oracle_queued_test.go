@@ -32,7 +32,9 @@ func (o *oracle) decideQueuing(m *message) {
 		return
 	}
 
-	isTaken := m.accepted || o.outlastsFaults(m)
+	// A delayed message is published at most once, and can then be lost like any other.
+	mayBeLostWhenDue := m.delayed() && (local.crashed(m.published) || local.logFaults().overlaps(m.published))
+	isTaken := (m.accepted && !mayBeLostWhenDue) || o.outlastsFaults(m)
 	if !local.clustered && o.mayBeFull(m.published) {
 		m.needsSpace = isTaken && !m.delayed() && m.willOf == nil
 		return
@@ -182,8 +184,12 @@ func (o *oracle) checkQoS0Repeats(all []*delivery) {
 		if earlier == nil && d.qos == 0 {
 			first[key] = d
 		}
+		// An unqueued message that has overtaken a backlog can be found there with a higher QoS.
+		if earlier == nil || d.dup || (d.qos > 0 && !m.mustQueue) {
+			continue
+		}
 		// A bridge, or a node that gets no answer from RocketMQ, may store a message twice.
-		if earlier == nil || d.dup || m.recurs || m.from.site != local || (local.clustered && local.disturbed(m.arrived)) {
+		if m.recurs || m.from.site != local || (local.clustered && local.disturbed(m.arrived)) {
 			continue
 		}
 

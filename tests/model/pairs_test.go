@@ -16,13 +16,14 @@ type pair struct{ step, with string }
 // Lists of steps, features and faults, for the table of impossible pairs.
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock,slow-sync"
+	clusterFeatures = "rocketmq,half-failures,compaction,any-node,wrong-clocks,foreign-topics"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path,break-clock"
 	clusterSteps    = clusterFaults + ",promote,lose-users,show,drain," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
-	{standaloneSteps, "rocketmq,half-failures,compaction,any-node,wrong-clocks," + clusterFaults, "such a node has no log of its own"},
+	{standaloneSteps, clusterFeatures + "," + clusterFaults, "such a node has no log of its own"},
 	{clusterSteps, "disk,retention,damage", "these features need the embedded log"},
 	{clusterSteps, "clock", "a cluster has the feature wrong-clocks instead"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
