@@ -107,8 +107,8 @@ func (s *subscription) keepsQueued() bool {
 
 // mayLoseAtEnd reports whether m may have been written to c, but not read before c ended.
 func (c *connection) mayLoseAtEnd(m *message) bool {
-	// The clock advances only when the client has read everything. So if it was reading, and c ended
-	// between two steps, only a message that was just being published can be lost.
+	// The clock advances only when the client has read everything. So if it was reading, and c
+	// ended between two steps, only a message that was just being published can be lost.
 	if c.endedIdle && c.ended.from == c.ended.to {
 		return c.ended.overlaps(m.sent) || ((m.willOf != nil || m.delayed()) && c.ended.overlaps(m.published))
 	}

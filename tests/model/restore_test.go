@@ -249,13 +249,14 @@ func copyDurably(to vfs.FS, dir string) error {
 // the values that it reads back, and publishes them at QoS 1. A queued QoS 0 message is forwarded
 // at its rule's QoS.
 func (o *oracle) maxQoS(m *message, to *site, t instant) byte {
-	if m.qos == 0 && m.mayQueue && (to != o.sites[0] || m.recurs) {
-		return byte(max(o.highestRuleQoS(m, t), 1))
+	qos := m.qos
+	if qos == 0 && m.mayQueue && (to != o.sites[0] || m.recurs) {
+		qos = byte(o.highestRuleQoS(m, t))
 	}
 	if m.retain && m.recurs && o.sites[0].recoveries().overlaps(span{0, t}) {
-		return max(m.qos, 1)
+		return max(qos, 1)
 	}
-	return m.qos
+	return qos
 }
 
 // mayRecall reports whether a restored bridge may have connected at t to read back its values.
