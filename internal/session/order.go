@@ -3,7 +3,6 @@ package session
 import (
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
@@ -123,13 +122,7 @@ func (o *ordering) noteUnsentLocked(rec *store.Record, d *delivery) {
 	t := s.unsent[rec.Topic]
 	t.begun++
 	s.unsentBytes += heldSize(rec)
-
-	// A consumer can get a queued QoS 0 message at QoS 2, and the store only lends such a record.
-	key := rec.Topic
-	if rec.QoS < 2 {
-		key = strings.Clone(key)
-	}
-	s.unsent[key], d.unsent = t, true
+	s.unsent[rec.Topic], d.unsent = t, true
 }
 
 // noteSentLocked notes that a delivery was sent or abandoned, and sends the messages that were
