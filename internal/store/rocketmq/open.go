@@ -125,7 +125,7 @@ func (s *Store) build() {
 	s.source = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
-		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic, Queued: o.Queued, QueuesQoS0: s.QueuesQoS0,
+		NotifiedUpTo: s.producer.NotifiedUpTo, RetryTopic: o.Java.RetryTopic, Queued: o.Queued,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription, IndexMemoryBytes: o.Memory.Index, Pressure: o.Pressure,
 	})
 	s.java = java.New(java.Options{

@@ -95,11 +95,10 @@ func (s *Source) findAwaited(topics []string) map[string]bool {
 		return awaited
 	}
 
-	queuesQoS0 := s.opts.QueuesQoS0()
 	s.opts.EachSubscription(func(sub *store.Subscription) (more bool) {
 		// A group has its own cursor.
 		_, _, isShared, _ := topic.ParseShare(sub.Filter)
-		catchesUp := !isShared && (sub.QoS > 0 || queuesQoS0)
+		catchesUp := !isShared && (sub.QoS > 0 || !s.opts.Queued.IsEmpty())
 		if !catchesUp || sub.Filter == store.P2P || !isSelective(sub.Filter) {
 			return true
 		}

@@ -56,7 +56,6 @@ type Options struct {
 	IndexMemoryBytes int64            // see index.Options.MemtableBytes
 	Pressure         *memory.Pressure // shrinks the cache; may be nil
 
-	QueuesQoS0 func() bool // see store.Log
 	// EachSubscription calls visit for the subscriptions of the stored sessions until visit returns
 	// false.
 	EachSubscription func(visit func(*store.Subscription) (more bool))
