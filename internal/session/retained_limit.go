@@ -47,8 +47,8 @@ func (e *env) countNotRetained(msg *store.Message) {
 	e.stats.Dropped.Drop("", &store.Record{Position: noPosition, Topic: msg.Topic, QoS: msg.QoS, Origin: msg.Origin}, drop.NotRetained)
 }
 
-// canRefuse reports whether a reason code reaches the publisher. That of a bridge's incoming
-// message has had its answer from the remote broker, and a refusal would block the bridge.
+// canRefuse reports whether a reason code reaches the publisher. The remote broker has already
+// answered the publisher of a bridge's incoming message, and a refusal would block the bridge.
 func (in *receiver) canRefuse() bool { return in.version == mqtt.V5 && in.consumer() == nil }
 
 // clearAfterDrop deletes the retained message that p would have replaced, if p is dropped for its

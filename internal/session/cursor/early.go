@@ -15,7 +15,7 @@ const maxEarly = 1024
 //
 // For example, offset 7 is a QoS 1 message that waits for its sync, and the early copy of 8 is
 // sent. If there is then no room for 7, catch-up begins there, and skips 8. If the early copy of 9
-// cannot be sent, neither can that of 10, until the cursor has passed 9.
+// cannot be sent, the early copy of 10 is not sent either, unless the cursor has passed 9.
 type Early struct {
 	sent      []int64 // sorted
 	heldBelow int64   // a message below this offset has to be sent from its record

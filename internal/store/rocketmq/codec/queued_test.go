@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The writer decides for the messages of nodes, and the reader for those of other programs.
+// The writer decides about a node's message, and the reader about another program's message.
 func TestQueuedMark(t *testing.T) {
 	meters := store.NewQueuedTopics([]string{"meters/#"})
 	with, without := NewDecoder(), NewDecoder()
