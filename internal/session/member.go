@@ -98,7 +98,7 @@ func (m *member) offerLocked(rec *store.Record, s *router.Subscription, group st
 		switch {
 		case !rec.Queued:
 			m.out.sendQoS0(rec, &d)
-		// It must not wait in memory either. The end of the older exchange resumes the group.
+		// It must not wait in memory either. See resumeQueuedLocked.
 		case m.out.order.hasUnsentLocked(rec.Topic) || !m.out.retained.hasRoomToNoteLocked(rec):
 			return share.Full
 		default:

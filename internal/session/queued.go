@@ -94,9 +94,11 @@ func (out *sender) followsUnsentLocked(rec *store.Record) bool {
 	return out.qos2.hasUnrecordedLocked() || out.order.hasUnsentLocked(rec.Topic)
 }
 
-// resumeQueuedLocked is called when followsUnsentLocked may have become false for a topic.
+// resumeQueuedLocked is called when a topic has no unsent delivery left. A queued message may have
+// been waiting for that, in the session's own backlog or in a group.
 func (out *sender) resumeQueuedLocked() {
 	if out.waiting && out.subs.queuing.isOn && out.countFreeLocked() > 0 {
 		out.schedule()
 	}
+	out.owner.roomFreedLocked()
 }

@@ -211,6 +211,23 @@ func TestQueuedQoS0FollowsUnsentQoS2(t *testing.T) {
 	}
 }
 
+// The client has not answered the QoS 2 message, so no acknowledgment resumes the reader.
+func TestQueuedQoS0WaitsOnlyUntilQoS2IsSent(t *testing.T) {
+	eachReader(t, func(t *testing.T, filter string, queues func(*broker)) {
+		s, stalling := withStalls(t)
+		b := newBroker(t, queues, stalling)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe(filter, 2)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		finish := s.keepSend2(1)
+		pub.send("meters/1", "older", 2)
+		pub.sendReadings("newer")
+		finish(nil)
+		sub.wantPublish("meters/1", "older", 2)
+		sub.wantReadings("newer")
+	})
+}
+
 func TestQueuedQoS0ObeysQueueLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, queuesMeters, func(b *broker) { b.limits.QueuedMessages = 2 })
