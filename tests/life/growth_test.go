@@ -70,13 +70,13 @@ var fillingSlowly = map[string]int64{
 	"/ballast/N":     8 << 20,   // space.maxBallast
 	"'b'":            16 << 10,  // the nodes of measureStartup, for sessionlog.fencedPeerTTL
 
-	"bridge/mirror.(*Mirror).put":               4 << 20,   // mirror.Limits
-	"protocol/remoting.append":                  4 << 20,   // remoting.maxRetainedBuffer
-	"ops/metrics.":                              2 << 20,   // admin.oldSamples, which cover an hour
-	"ops/admin.(*points).put":                   1 << 20,   // the console's charts of one day
-	"store/local.(*Store).noteEndLocked":        64 << 10,  // swept at 1,024 publishers and topics
-	"rocketmq/codec.(*Decoder).internTopic":     512 << 10, // codec.internSize
-	"rocketmq/registry.(*Registry).noteRefused": 512 << 10, // registry.maxRefusalsPerShard
+	"bridge/mirror.(*Mirror).put":           4 << 20,   // mirror.Limits
+	"protocol/remoting.append":              4 << 20,   // remoting.maxRetainedBuffer
+	"ops/metrics.":                          2 << 20,   // admin.oldSamples, which cover an hour
+	"ops/admin.(*points).put":               1 << 20,   // the console's charts of one day
+	"store/local.(*Store).noteEndLocked":    64 << 10,  // swept at 1,024 publishers and topics
+	"rocketmq/codec.(*Decoder).internTopic": 512 << 10, // codec.internSize
+	"rocketmq/registry.(*nameSet).add":      512 << 10, // registry.maxNamesPerShard
 }
 
 func (s series) isFilling(last sample) bool {
