@@ -25,6 +25,7 @@ func TestShareDoesNotWaitForTheCollector(t *testing.T) {
 
 		held := map[string]int64{}
 		take := func(user string, n int64) {
+			synctest.Wait() // a sample that is due now must not see only one of the two changes
 			p.Charge(user, "id", held[user], held[user]+n*mib)
 			held[user] += n * mib
 			used.Add(n * mib)
