@@ -25,7 +25,7 @@ x-node: &node
     ROCKETMQTT_USERNAME: fleet
     ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}
 x-namesrv: &namesrv
-  image: apache/rocketmq:5.4.0
+  image: apache/rocketmq:5.5.1
   restart: unless-stopped
   command: sh mqnamesrv
 services:
@@ -48,7 +48,7 @@ services:
   namesrv-1: *namesrv
   namesrv-2: *namesrv
   broker:
-    image: apache/rocketmq:5.4.0
+    image: apache/rocketmq:5.5.1
     restart: unless-stopped
     command: sh mqbroker -n "namesrv-1:9876;namesrv-2:9876"
     # A broker is named after its host, and sessions are assigned to brokers by name.
@@ -58,7 +58,7 @@ services:
       broker-volume: {condition: service_completed_successfully}
   # A new volume belongs to root, but the broker runs as UID 3000.
   broker-volume:
-    image: apache/rocketmq:5.4.0
+    image: apache/rocketmq:5.5.1
     user: root
     entrypoint: [chown, "3000:3000", /store]
     command: []

@@ -15,7 +15,7 @@ import (
 // order is no longer guaranteed. Sessions that are stored on the killed broker wait for it to
 // return.
 func TestOneBrokerKilled(t *testing.T) {
-	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true, Brokers: 2})
+	cluster := rocketmqtest.Start(t, rocketmqtest.Options{SyncFlush: true, Brokers: 2})
 	o := nodeOptions(cluster, nil, "queueFailover=3s")
 	// Messages in flight to the killed broker are refused, because it may have stored them.
 	o.AllowErrors = true

@@ -24,7 +24,7 @@ func TestCompactionBeside05(t *testing.T) {
 	const devices, current = 1000, ""
 	previous := broker.Released(t, "e3e72807")
 	o := nodeOptions(nil, broker.NoFailover(), "enableMetaModule=true")
-	o.Namesrv, o.NoRace, o.Exporter = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv(), true, true
+	o.Namesrv, o.NoRace, o.Exporter = rocketmqtest.Start(t, rocketmqtest.Options{}).Namesrv(), true, true
 	start := func(program string) *broker.Broker {
 		o.Program = program
 		return broker.Start(t, o)

@@ -104,7 +104,7 @@ func TestDelayedSurviveTheirNode(t *testing.T) {
 // A node of the previous release, without delayedPublish, delivers delayed messages once they are
 // published.
 func TestDelayedBesideAnOldNode(t *testing.T) {
-	rocketmq := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	rocketmq := rocketmqtest.Start(t, rocketmqtest.Options{})
 	o := nodeOptions(nil, nil, "enableMetaModule=true")
 	o.Namesrv, o.Program, o.NoRace = rocketmq.Namesrv(), broker.Released(t, "f08bad05"), true
 	old := broker.Start(t, o)

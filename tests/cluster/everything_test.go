@@ -21,7 +21,7 @@ const (
 func TestEverythingDown(t *testing.T) {
 	sessions, messages := testutil.Scale(t, 100), testutil.Scale(t, 20)
 	began := time.Now()
-	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
+	cluster := rocketmqtest.Start(t, rocketmqtest.Options{SyncFlush: true})
 	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
 	o.AllowErrors = true
 	o.NoRace = sessions > 100

@@ -22,7 +22,7 @@ func TestUpgradeFrom08(t *testing.T) {
 			testutil.Must(t, os.WriteFile(file, []byte("drainTime=500ms\n"+keys), 0o600))
 			o := nodeOptions(nil, nil)
 			o.Program, o.NoRace, o.Flags = previous, true, []string{"--conf", filepath.Dir(file)}
-			o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv()
+			o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{}).Namesrv()
 			upgradeWithCopiesInFlight(t, startNodes(t, 3, o), previous)
 		})
 	}

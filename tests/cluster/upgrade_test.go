@@ -17,7 +17,7 @@ import (
 func TestUpgrade(t *testing.T) {
 	const current, reset = "", "with a snapshot of another history"
 	old, previous := broker.Released(t, "04ad1fd"), broker.Released(t, "f08bad05")
-	rocketmq := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	rocketmq := rocketmqtest.Start(t, rocketmqtest.Options{})
 	var nodes []*broker.Broker
 	var dirs []string
 	for range 3 {
@@ -71,7 +71,7 @@ func upgradeAndRollBack(t *testing.T, commit, name string) {
 	previous := broker.Released(t, commit)
 	o := nodeOptions(nil, nil, "drainTime=500ms")
 	o.Program, o.NoRace = previous, true
-	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv()
+	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{}).Namesrv()
 	nodes := startNodes(t, 3, o)
 	dirs := []string{nodes[0].Dir(), nodes[1].Dir(), nodes[2].Dir()}
 	c := newWorkload(t, addresses(nodes))
@@ -112,7 +112,7 @@ func restartNodeAs(t *testing.T, c *workload, nodes []*broker.Broker, at int, pr
 func TestDirectUpgrade(t *testing.T) {
 	o := nodeOptions(nil, nil)
 	o.Program, o.NoRace = broker.Released(t, "04ad1fd"), true
-	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv()
+	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{}).Namesrv()
 	nodes := startNodes(t, 3, o)
 	c := newWorkload(t, addresses(nodes))
 	c.populate("direct", 4, 4)

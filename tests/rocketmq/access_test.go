@@ -22,7 +22,7 @@ import (
 func TestAccess(t *testing.T) {
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for _, o := range []rocketmqtest.Options{
-		{Version: rocketmqtest.V540, ACL: acl, TLS: rocketmqtest.TLSEnforcing},
+		{Version: rocketmqtest.Default, ACL: acl, TLS: rocketmqtest.TLSEnforcing},
 		{Version: rocketmqtest.V497, ACL: acl},
 	} {
 		t.Run(o.Version, func(t *testing.T) { access(t, o) })

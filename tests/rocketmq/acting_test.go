@@ -16,7 +16,7 @@ import (
 // must not conclude that those messages are lost. Later the slave is promoted to master.
 func TestActingMaster(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
-		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Replicas,
+		Brokers: 2, Group: rocketmqtest.Replicas,
 		BrokerConf: map[string]string{"enableSlaveActingMaster": "true", "slaveReadEnable": "true"},
 	})
 	master, slave := c.Broker(0), c.Broker(1)

@@ -19,7 +19,7 @@ import (
 // other after queueFailover. The messages and sessions that are stored on the killed broker become
 // available again when it restarts.
 func TestBrokers(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, SyncFlush: true})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{Brokers: 2, SyncFlush: true})
 	o := nodeOptions(c, "queueFailover=3s")
 	// Messages in flight to the killed broker are refused, because it may have stored them.
 	o.AllowErrors = true

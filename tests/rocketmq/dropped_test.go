@@ -20,7 +20,7 @@ import (
 // is nearly full. A running node then writes its state to RocketMQ again, so a node that starts
 // later still finds that state.
 func TestLogIsDropped(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerConf: map[string]string{
+	c := rocketmqtest.Start(t, rocketmqtest.Options{BrokerConf: map[string]string{
 		"fileReservedTime": "1", "mappedFileSizeCommitLog": "4194304", "cleanResourceInterval": "1000",
 		"deleteWhen": "00;01;02;03;04;05;06;07;08;09;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
 	}})

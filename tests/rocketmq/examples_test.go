@@ -55,7 +55,7 @@ func javaExamples(t *testing.T) command {
 	dir := example(t, "java")
 	pom, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
 	testutil.Must(t, err)
-	if !strings.Contains(string(pom), "<version>"+rocketmqtest.V540+"</version>") {
+	if !strings.Contains(string(pom), "<version>"+rocketmqtest.Default+"</version>") {
 		t.Error("pom.xml names a different RocketMQ version than the test uses")
 	}
 	return func(name string, args ...string) *exec.Cmd {
@@ -65,7 +65,7 @@ func javaExamples(t *testing.T) command {
 
 func java(t *testing.T, source string, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd, err := rocketmqtest.Program(t.Context(), rocketmqtest.V540, source, t.TempDir(), args...)
+	cmd, err := rocketmqtest.Program(t.Context(), rocketmqtest.Default, source, t.TempDir(), args...)
 	testutil.Must(t, err)
 	return cmd
 }
@@ -74,7 +74,7 @@ func java(t *testing.T, source string, args ...string) *exec.Cmd {
 // its UNIQ_KEY.
 func TestConsumers(t *testing.T) {
 	// A broker without its timer wheel refuses POP requests.
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, TimerWheel: true})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{TimerWheel: true})
 	const topic = "consumed"
 	testutil.Must(t, mqtttest.ConnectAsync(t, node(t, c).TCP, topic, &mqtttest.Inbox{}).Publish(topic+"/7/temp", "21.5", 1))
 	out := mustRun(t, java(t, "testdata/Consumers.java", c.Namesrv(), c.Broker(0).Addr, topic, "21.5"))

@@ -24,7 +24,7 @@ func TestDLedger(t *testing.T) {
 // message is on all brokers.
 func TestController(t *testing.T) {
 	killMasters(t, rocketmqtest.Options{
-		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Controlled,
+		Brokers: 2, Group: rocketmqtest.Controlled,
 		BrokerConf: map[string]string{"allAckInSyncStateSet": "true"},
 	})
 }

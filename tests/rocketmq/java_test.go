@@ -25,7 +25,7 @@ import (
 // Java proxies and nodes share one RocketMQ cluster. The test runs on each RocketMQ version that
 // supports light message queues (LMQs).
 func TestJavaProxies(t *testing.T) {
-	versions := []string{rocketmqtest.V540, rocketmqtest.V514, rocketmqtest.V497}
+	versions := []string{rocketmqtest.Default, rocketmqtest.V514, rocketmqtest.V497}
 	for _, v := range versions {
 		t.Run(v, func(t *testing.T) {
 			s := newLMQSite(t, v)

@@ -34,7 +34,7 @@ type fleet struct {
 // RocketMQ's data is deleted while nodes are running, and later restored from an old backup. In
 // both cases every client is served again without a node restart.
 func TestDataIsLost(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	f := &fleet{t: t, c: c, retained: map[string]string{}}
 	console := porttest.Addr(t)
 	for _, setting := range []string{broker.ConsoleAt(console), "consolePort=off", "consolePort=off"} {

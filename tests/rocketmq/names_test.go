@@ -23,7 +23,7 @@ import (
 // persistent session. With lmqDispatch=never, this does not increase the number of queues or
 // metadata entries on a broker that has LMQs enabled.
 func TestManyNames(t *testing.T) {
-	s := newLMQSite(t, rocketmqtest.V540)
+	s := newLMQSite(t, rocketmqtest.Default)
 	n := s.node("lmqDispatch=never")
 	many := testutil.Scale(t, 500)
 	s.churnClients(n, 0, many/4)

@@ -112,7 +112,7 @@ func TestTypedTopics(t *testing.T) {
 // A Java consumer selects messages by an MQTT 5 user property.
 func TestSQL92Filter(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
-		Version: rocketmqtest.V540, BrokerConf: map[string]string{"enablePropertyFilter": "true"},
+		BrokerConf: map[string]string{"enablePropertyFilter": "true"},
 	})
 	device := mqtttest.ConnectAsync(t, node(t, c).TCP, "filtered", &mqtttest.Inbox{})
 	for _, m := range [][2]string{{"us", "30"}, {"eu", "10"}, {"eu", "30"}} {

@@ -18,7 +18,7 @@ import (
 // No acknowledged message is lost when RocketMQ servers fail, and the nodes recover without a
 // restart when the servers return.
 func TestOutages(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{SyncFlush: true})
 	t.Run("short", func(t *testing.T) { shortOutages(t, c) })
 	t.Run("long", func(t *testing.T) { longOutage(t, c) })
 	t.Run("a node stops", func(t *testing.T) { stopsWithoutRocketMQ(t, c) })

@@ -18,7 +18,7 @@ import (
 func TestLostSlaveAndPromotion(t *testing.T) {
 	const topics = 16
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
-		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Replicas,
+		Brokers: 2, Group: rocketmqtest.Replicas,
 		BrokerConf: map[string]string{"brokerRole": "SYNC_MASTER", "totalReplicas": "2", "inSyncReplicas": "2"},
 	})
 	master, slave := c.Broker(0), c.Broker(1)

@@ -17,7 +17,7 @@ import (
 // Nodes cope with settings that operators change on a running RocketMQ cluster, and with a second
 // cluster on the same name server.
 func TestSettings(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, OtherCluster: true})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{Brokers: 2, OtherCluster: true})
 	t.Run("clusters", func(t *testing.T) { twoClusters(t, c) })
 	both := node(t, c, "queueFailover=3s")
 	awaitLog(t, both, "using several RocketMQ clusters as one")

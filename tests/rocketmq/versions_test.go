@@ -40,7 +40,7 @@ func TestVersions(t *testing.T) {
 			s.checkPersistent()
 			s.checkHistory()
 			checkForeign(t, c, s.b)
-			if v == rocketmqtest.V497 || v == rocketmqtest.V540 {
+			if v == rocketmqtest.V497 || v == rocketmqtest.Default {
 				s.checkSpread()
 			}
 			if v == rocketmqtest.V497 {

@@ -17,7 +17,7 @@ import (
 
 const (
 	// Version is the RocketMQ version that the benchmarks run.
-	Version = rocketmqtest.V540
+	Version = rocketmqtest.Default
 	// Queues is the number of queues per topic.
 	Queues = 8
 

@@ -23,9 +23,9 @@ import (
 func TestReal(t *testing.T) {
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for name, o := range map[string]rocketmqtest.Options{
-		"5.4.0-IPv6":    {Version: rocketmqtest.V540, IPv6: true},
-		"5.4.0-ACL-TLS": {Version: rocketmqtest.V540, ACL: acl, TLS: rocketmqtest.TLSEnforcing},
-		"4.9.7-ACL":     {Version: rocketmqtest.V497, ACL: acl},
+		"IPv6":      {IPv6: true},
+		"ACL-TLS":   {ACL: acl, TLS: rocketmqtest.TLSEnforcing},
+		"4.9.7-ACL": {Version: rocketmqtest.V497, ACL: acl},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o.TimerWheel = true

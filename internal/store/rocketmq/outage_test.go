@@ -19,7 +19,7 @@ import (
 // Publishing continues while one of two real brokers is paused and then killed. Every acknowledged
 // message is delivered exactly once, and in order within each queue.
 func TestOutageOfARealBroker(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{Brokers: 2})
 	p := &fixture{cluster: c, dir: t.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // Once the problem is fixed, the node continues without a restart.
 func TestProblemsOfARealBroker(t *testing.T) {
 	// The broker registers an address on which nothing listens.
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerIP: "127.0.0.2"})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{BrokerIP: "127.0.0.2"})
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
 	defer client.Close()

@@ -31,7 +31,7 @@ func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 // buffering messages in the broker's own memory, a SYNC_MASTER that does not wait for a slave, and
 // an LMQ quota.
 func TestSettingsOfARealBroker(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V550, BrokerConf: map[string]string{
+	c := rocketmqtest.Start(t, rocketmqtest.Options{BrokerConf: map[string]string{
 		"brokerRole": "SYNC_MASTER", "enableLmq": "true", "enableMultiDispatch": "true", "enableLmqQuota": "true",
 		"maxLmqConsumeQueueNum":    "1",
 		"transientStorePoolEnable": "true", "transientStorePoolSize": "3",

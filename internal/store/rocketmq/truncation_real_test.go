@@ -39,7 +39,7 @@ func (p *positionSink) all() map[string]store.Position {
 // both for nodes that had read the lost messages and for nodes that start later, even if the
 // registry was truncated too.
 func TestNodesAgreeOnPositionsAfterTruncation(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	var seen []*positionSink
 	join := func() *Store {
 		s, p := openNode(t, c), &positionSink{at: map[string]store.Position{}}

@@ -17,7 +17,7 @@ import (
 //
 // Versions 4.9.7 and 5.1.4 keep the account in conf/plain_acl.yml (aclEnable=true), reject requests
 // with code 1 (SYSTEM_ERROR), and refuse secrets shorter than seven characters. Versions 5.4.0 and
-// 5.5.0 keep it in their store (authenticationEnabled=true) and reject requests with code 16
+// newer keep it in their store (authenticationEnabled=true) and reject requests with code 16
 // (NO_PERMISSION).
 type ACL struct {
 	AccessKey, SecretKey string

@@ -79,7 +79,7 @@ func (b *Broker) configure() {
 
 // reduceIdleCPU lowers the CPU usage of an idle 5.x broker, which is otherwise 47% of one core
 // during its first seconds.
-//   - TransactionMetricsFlushService (5.4.0, 5.5.0) spins until the first
+//   - TransactionMetricsFlushService (before 5.5.1) spins until the first
 //     transactionMetricFlushInterval has passed, which is 10 s by default. It writes a small file
 //     after each interval, so a very short interval is expensive too.
 //   - The timer wheel compares its 37 MB byte by byte every second, and polls with six threads.

@@ -288,7 +288,7 @@ func isRouted(r *cluster.Topic, b *cluster.Broker) bool {
 // An account without any permissions gets clear errors and does not retry forever.
 
 func TestAccessDenied(t *testing.T) {
-	for _, version := range []string{rocketmqtest.V497, rocketmqtest.V540} {
+	for _, version := range []string{rocketmqtest.V497, rocketmqtest.Default} {
 		t.Run(version, func(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{
 				Version: version, ACL: &rocketmqtest.ACL{AccessKey: "somebody", SecretKey: "12345678"},

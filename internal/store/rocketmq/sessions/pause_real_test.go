@@ -35,7 +35,7 @@ func openPausable(t *testing.T, c *rocketmqtest.Cluster) (*rocketmq.Store, *jump
 // After a pause, a node sends nothing until it has read back a heartbeat that it appended after the
 // pause.
 func TestPause(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	s, clock := openPausable(t, c)
 	s.Pulse().Wait()
 	woke := clock.now().Add(2 * sessions.PauseLimit)
@@ -59,7 +59,7 @@ func TestPause(t *testing.T) {
 
 // After a pause, an unavailable broker delays the node only for a limited time.
 func TestPauseWithoutBroker(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	s, clock := openPausable(t, c)
 	testutil.Must(t, c.Broker(0).Kill())
 	clock.jump(2 * sessions.PauseLimit)
