@@ -276,6 +276,7 @@ func (n *Node) sessionOptions() session.Options {
 			Address:         limit.Quota{Connections: perAddress, ConnectRate: c.Quotas.AddressConnectRate},
 			User:            limit.Quota{Connections: perUser, ConnectRate: c.Quotas.UserConnectRate},
 			FailedLogins:    c.Quotas.FailedLogins,
+			FleetUser:       configuredUser(c),
 			QueuedMessages:  c.Quotas.QueuedMessages,
 			CatchUpBytes:    c.Store.MaxCatchUpBytes,
 			ConsumerBytes:   c.MemoryBudget().Consumers,

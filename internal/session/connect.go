@@ -42,7 +42,7 @@ func (c *Client) handleBeforeConnack(h mqtt.Header, body []byte) bool {
 		if c.login.enhanced != nil {
 			return c.challenge(&p, h.Flags, body)
 		}
-		fault = c.login.countAuthResult(c.login.claimedName(&p), c.login.authenticate(&p))
+		fault = c.login.countAuthResult(c.login.claim(&p), c.login.authenticate(&p))
 	}
 	return c.finishConnect(&p, fault)
 }
@@ -139,7 +139,7 @@ func (c *Client) checkBeforeAuthentication(p *mqtt.Connect) *mqtt.Error {
 	if needsStore(p) && c.m.admission.Full() {
 		return c.m.tooManyConnects()
 	}
-	return c.m.connections.Attempt(c.peer.Addr, c.login.claimedName(p), c.m.opts.Now())
+	return c.m.connections.Attempt(c.peer.Addr, c.login.claim(p), c.m.opts.Now())
 }
 
 func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
@@ -462,5 +462,5 @@ func (c *Client) stepLogin(data []byte) bool {
 		c.InvalidPacket(err)
 		return false
 	}
-	return c.finishConnect(&p, c.login.countAuthResult(c.login.claimedName(&p), c.login.identified(who, result, &p)))
+	return c.finishConnect(&p, c.login.countAuthResult(c.login.claim(&p), c.login.identified(who, result, &p)))
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
 // enhanced is the state of enhanced authentication, for a client whose CONNECT names an
@@ -79,7 +80,7 @@ func (li *login) auth(h mqtt.Header, body []byte) error {
 		fault = &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the client reauthenticated as a different user"}
 	}
 	if fault != nil {
-		return li.countAuthResult(li.principal, fault)
+		return li.countAuthResult(limit.Claim{User: li.principal}, fault)
 	}
 	li.sendAuth(mqtt.Success, answer)
 	return nil

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 
@@ -70,6 +71,24 @@ func TestFailedLogins(t *testing.T) {
 			t.Errorf("the right password got CONNACK %v", ack.Code)
 		}
 		b.connect(mqtt.V5, "b", withPassword("right"), func(p *mqtt.Connect) { p.Username = []byte("neighbor") })
+	})
+}
+
+// The devices that share a user name are told apart by their client IDs and passwords.
+func TestFailedLoginsOfFleet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.auth, b.limits.FailedLogins, b.limits.FleetUser = byPassword{}, 3, "user" })
+		for _, id := range []string{"good", "stale-0"} {
+			var last mqtt.ReasonCode
+			for i := range 20 {
+				_, ack := b.tryConnect(mqtt.V5, fmt.Sprint("stale-", i%2), withPassword("old"))
+				last = ack.Code
+			}
+			if last != mqtt.ConnectionRateExceeded {
+				t.Errorf("a stale device got CONNACK %v", last)
+			}
+			b.connect(mqtt.V5, id, withPassword("right"))
+		}
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -144,26 +145,29 @@ func (li *login) endLogin(why *mqtt.Error) {
 	}
 }
 
-// claimedName returns the user name under which the failures of a CONNECT are counted.
-func (li *login) claimedName(p *mqtt.Connect) string {
-	switch {
+// claim returns the names under which the failures of a CONNECT are counted.
+func (li *login) claim(p *mqtt.Connect) limit.Claim {
+	switch user := string(p.Username); {
 	case p.HasAuthMethod:
-		return auth.ScramName(p.AuthData)
-	case len(p.Username) > 0:
-		return string(p.Username)
+		return limit.Claim{User: auth.ScramName(p.AuthData)}
+	case user == "":
+		r := auth.Request{TLS: li.peer.TLS, ProxyCommonName: li.peer.ProxyCommonName}
+		return limit.Claim{User: r.CommonName()}
+	case user == li.env.opts.Limits.FleetUser:
+		return limit.Claim{User: user, Device: &limit.Device{Listener: li.peer.Listener, ClientID: p.ClientID, Password: p.Password}}
+	default:
+		return limit.Claim{User: user}
 	}
-	r := auth.Request{TLS: li.peer.TLS, ProxyCommonName: li.peer.ProxyCommonName}
-	return r.CommonName()
 }
 
 // countAuthResult applies the rate limits to the result of an authentication, which succeeded if
 // fault is nil. A non-nil result refuses the client.
-func (li *login) countAuthResult(claimed string, fault *mqtt.Error) *mqtt.Error {
+func (li *login) countAuthResult(claim limit.Claim, fault *mqtt.Error) *mqtt.Error {
 	if fault == nil {
-		return li.env.connections.Authenticated(li.limitKey(), claimed, li.env.opts.Now())
+		return li.env.connections.Authenticated(li.limitKey(), claim, li.env.opts.Now())
 	}
 	if refusal(fault.Code) == RefusedLogin && fault.Code != mqtt.Banned {
-		li.env.connections.Failed(li.peer.Addr, claimed, li.env.opts.Now())
+		li.env.connections.Failed(li.peer.Addr, claim, li.env.opts.Now())
 	}
 	return fault
 }

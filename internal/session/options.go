@@ -188,6 +188,8 @@ type Limits struct {
 	// consecutive authentication failures from an address after which attempts are throttled
 	// [unlimited]
 	FailedLogins int
+	// the user name that many devices share, whose failures are told apart by client ID [none]
+	FleetUser string
 	// how many of the messages that arrived while a session was offline are delivered [unlimited]
 	QueuedMessages int
 	// total bytes of large payloads that were read from the log and are waiting for slow clients

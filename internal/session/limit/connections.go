@@ -45,9 +45,10 @@ type Connections struct {
 	users     map[string]*usage
 	pruned    time.Time
 
-	logins  map[loginKey]*usage // only names that have failed
+	logins  map[loginKey]*nameFailures // only names that have failed
+	refused refusals
 	seed    maphash.Seed
-	streaks uint64 // the last value of failures.streak
+	streaks uint64 // the last value of addressFailures.streak
 }
 
 // Client identifies a connection. User is empty for an anonymous client.
@@ -67,7 +68,7 @@ type usage struct {
 	seen        time.Time
 	// the time by which the CONNECTs so far would have been spread out at the allowed rate
 	due    time.Time
-	failed failures
+	failed addressFailures
 }
 
 // Network returns the address that a client is counted under. For IPv6 this is its /64 network,
@@ -82,28 +83,34 @@ func Network(a netip.AddrPort) netip.Addr {
 	return addr
 }
 
-// track returns the usage entry for key, creating it if necessary.
-func track[K comparable](all *map[K]*usage, key K, now time.Time) *usage {
+// track returns the entry for key, creating it if necessary.
+func track[K comparable, V any](all *map[K]*V, key K, mayEvict func(*V) bool) *V {
 	if *all == nil {
-		*all = map[K]*usage{}
+		*all = map[K]*V{}
 	}
-	u := (*all)[key]
-	if u == nil {
+	v := (*all)[key]
+	if v == nil {
 		if len(*all) >= maxTracked {
-			evictIdle(*all)
+			evictOne(*all, mayEvict)
 		}
-		u = &usage{}
-		(*all)[key] = u
+		v = new(V)
+		(*all)[key] = v
 	}
+	return v
+}
+
+// trackUsage is like track, but keeps the entries that have connections.
+func trackUsage[K comparable](all *map[K]*usage, key K, now time.Time) *usage {
+	u := track(all, key, func(u *usage) bool { return u.connections == 0 })
 	u.seen = now
 	return u
 }
 
-// evictIdle samples a few entries and deletes the first one without connections.
-func evictIdle[K comparable](all map[K]*usage) {
+// evictOne samples a few entries and deletes the first one that may be evicted.
+func evictOne[K comparable, V any](all map[K]*V, mayEvict func(*V) bool) {
 	left := 16
-	for key, u := range all {
-		if u.connections == 0 {
+	for key, v := range all {
+		if mayEvict(v) {
 			delete(all, key)
 			return
 		}
@@ -124,7 +131,8 @@ func (g *Connections) Prune(now time.Time) {
 	g.pruned = now
 	maps.DeleteFunc(g.addresses, func(_ netip.Addr, u *usage) bool { return u.idle(now) })
 	maps.DeleteFunc(g.users, func(_ string, u *usage) bool { return u.idle(now) })
-	maps.DeleteFunc(g.logins, func(_ loginKey, u *usage) bool { return u.idle(now) })
+	maps.DeleteFunc(g.logins, func(_ loginKey, f *nameFailures) bool { return now.Sub(f.seen) > idleAfter })
+	g.refused.prune(now)
 }
 
 func (u *usage) idle(now time.Time) bool { return u.connections == 0 && now.Sub(u.seen) > idleAfter }
@@ -150,16 +158,16 @@ func (u *usage) allowConnect(now time.Time, rate int) bool {
 // limit of 0 means no limit.
 func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
 
-// Attempt counts a CONNECT from addr before it is authenticated. claimed is its user name.
-func (g *Connections) Attempt(addr netip.AddrPort, claimed string, now time.Time) *mqtt.Error {
+// Attempt counts a CONNECT from addr before it is authenticated.
+func (g *Connections) Attempt(addr netip.AddrPort, claim Claim, now time.Time) *mqtt.Error {
 	if g.Address.ConnectRate == 0 && g.MaxFailures == 0 {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	u := track(&g.addresses, Network(addr), now)
+	u := trackUsage(&g.addresses, Network(addr), now)
 	if g.MaxFailures != 0 {
-		if fault := g.throttleLocked(&u.failed, g.loginKeyLocked(addr, claimed), now); fault != nil {
+		if fault := g.throttleLocked(&u.failed, addr, claim, now); fault != nil {
 			return fault
 		}
 	}
@@ -174,16 +182,16 @@ func (g *Connections) Attempt(addr netip.AddrPort, claimed string, now time.Time
 
 // Authenticated counts a CONNECT against the rate limit of the client's user, and resets the
 // failures of its address and of the name that it has claimed.
-func (g *Connections) Authenticated(c Client, claimed string, now time.Time) *mqtt.Error {
+func (g *Connections) Authenticated(c Client, claim Claim, now time.Time) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !track(&g.users, c.User, now).allowConnect(now, rate) {
+	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !trackUsage(&g.users, c.User, now).allowConnect(now, rate) {
 		return &mqtt.Error{
 			Code: mqtt.ConnectionRateExceeded, Reason: "the connect rate limit for this user was exceeded",
 			LogFields: []any{"limit", rate, "key", "maxConnectRatePerUser"},
 		}
 	}
-	g.clearFailuresLocked(c.Addr, claimed)
+	g.clearFailuresLocked(c.Addr, claim)
 	return nil
 }
 
@@ -197,9 +205,9 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 	if fault := g.checkLocked(c, false, false); fault != nil {
 		return fault
 	}
-	track(&g.addresses, Network(c.Addr), now).connections++
+	trackUsage(&g.addresses, Network(c.Addr), now).connections++
 	if c.User != "" {
-		track(&g.users, c.User, now).connections++
+		trackUsage(&g.users, c.User, now).connections++
 	}
 	c.Slot.taken = true
 	return nil

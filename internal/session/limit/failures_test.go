@@ -21,16 +21,18 @@ func newSite() *site {
 }
 
 // try reports whether the password was checked.
-func (s *site) try(name string, isRight bool) bool {
+func (s *site) try(name string, isRight bool) bool { return s.tryClaim(Claim{User: name}, isRight) }
+
+func (s *site) tryClaim(claim Claim, isRight bool) bool {
 	s.attempts++
 	addr := netip.MustParseAddrPort(fmt.Sprintf("[2001:db8::%x]:1", uint16(s.attempts)))
 	switch {
-	case s.Attempt(addr, name, s.now) != nil:
+	case s.Attempt(addr, claim, s.now) != nil:
 		return false
 	case isRight:
-		return s.Authenticated(Client{Addr: addr}, name, s.now) == nil
+		return s.Authenticated(Client{Addr: addr}, claim, s.now) == nil
 	}
-	s.Failed(addr, name, s.now)
+	s.Failed(addr, claim, s.now)
 	return true
 }
 
@@ -109,7 +111,7 @@ func TestValidLoginDoesNotHelpToGuess(t *testing.T) {
 func TestFailedNamesAreForgotten(t *testing.T) {
 	s := newSite()
 	for i := range maxTracked + 1000 {
-		s.Failed(netip.MustParseAddrPort("192.0.2.1:1"), fmt.Sprint(i), s.now)
+		s.Failed(netip.MustParseAddrPort("192.0.2.1:1"), Claim{User: fmt.Sprint(i)}, s.now)
 	}
 	if n := len(s.logins); n > maxTracked {
 		t.Errorf("%d names are remembered", n)

@@ -46,9 +46,9 @@ func TestAddressesAreForgotten(t *testing.T) {
 	var g Connections
 	now := time.Now()
 	at := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}) }
-	track(&g.addresses, at(0), now).connections = 1
+	trackUsage(&g.addresses, at(0), now).connections = 1
 	for i := range maxTracked + 1000 {
-		track(&g.addresses, at(i), now)
+		trackUsage(&g.addresses, at(i), now)
 	}
 	if n := len(g.addresses); n > maxTracked {
 		t.Errorf("%d addresses are remembered", n)
