@@ -172,7 +172,7 @@ func TestUsersTopicIsDenied(t *testing.T) {
 	device, stranger := credential{"device", "in-the-file"}, credential{"stranger", "unknown"}
 	file := writePasswordFile(t, device, 101)
 	account := func(name string, topics ...string) broker.Options {
-		rights := map[string][]string{"Group:CID_RMQ_SYS_*": {"Sub", "Get"}}
+		rights := map[string][]string{"Group:CID_RMQ_SYS_*": {"Sub", "Get"}, "Cluster:*": {"Get"}}
 		for _, topic := range append(topics, "fleet", "MQTT_DEFAULT", "MQTT_SYS_TOPIC", "MQTT_SYS_SESSION", "MQTT_SYS_RETAINED") {
 			rights["Topic:"+topic] = []string{"Pub", "Sub", "Get", "Create"}
 		}

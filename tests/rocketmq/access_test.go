@@ -5,8 +5,12 @@ package rocketmq
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
+	"os"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,10 +21,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
+// superUserSecret is in the brokers' settings, which nodes read.
+const superUserSecret = "super-user-secret"
+
 // With access control and TLS enabled on RocketMQ, a node needs only the right credentials and CA
 // certificate. If either is wrong, the node logs which setting to change and serves no clients.
 func TestAccess(t *testing.T) {
-	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
+	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: superUserSecret}
 	for _, o := range []rocketmqtest.Options{
 		{Version: rocketmqtest.Default, ACL: acl, TLS: rocketmqtest.TLSEnforcing},
 		{Version: rocketmqtest.V497, ACL: acl},
@@ -71,15 +78,16 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 	const secret = "12345678"
 	path, err := broker.Binary()
 	testutil.Must(t, err)
-	account := func(name string, topic, group []string) []string {
+	// account creates the manual's account, without one permission on one resource.
+	account := func(name, resource, without string) []string {
 		t.Helper()
-		testutil.Must(t, c.CreateAccount(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, map[string][]string{
-			"Topic:*": topic, "Group:CID_RMQ_SYS_LMQ_PULL": group, "Group:CID_RMQ_SYS_mqtt_event": append(group, "Get"),
-		}))
+		rights := documentedRights(t)
+		rights[resource] = slices.DeleteFunc(rights[resource], func(action string) bool { return action == without })
+		maps.DeleteFunc(rights, func(_ string, actions []string) bool { return len(actions) == 0 })
+		testutil.Must(t, c.CreateAccount(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, rights))
 		return append(as(name, secret), "enableMetaModule=true")
 	}
-	sub := []string{"Sub"}
-	noCreate := nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings()
+	noCreate := nodeOptions(c, account("no-create", "Topic:*", "Create")...).Settings()
 	expectNotReady(t, path, noCreate, "right=Create")
 	args := []string{"check", "--summary"}
 	for _, s := range noCreate {
@@ -89,12 +97,20 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 		out, _ := exec.CommandContext(t.Context(), path, args...).CombinedOutput()
 		return strings.Contains(string(out), "no first-level topic is listed")
 	})
-	expectNotReady(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
+	expectNotReady(t, path, nodeOptions(c, account("no-get", "Topic:*", "Get")...).Settings(), "right=Get")
+
+	const grant = "-r 'Cluster:*' -a Get"
+	noCluster := node(t, c, account("no-cluster", "Cluster:*", "Get")...)
+	awaitLog(t, noCluster, grant)
+	noCluster.Stop()
+	if said := noCluster.Diagnose("doctor"); !strings.Contains(said, grant) {
+		t.Errorf("doctor does not name the missing permission:\n%s", said)
+	}
 
 	// Make it look as if Java proxies once ran here, so that the node also queries the brokers
 	// about them.
 	testutil.Must(t, c.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102"))
-	n := node(t, c, account("documented", []string{"Pub", "Sub", "Get", "Create"}, sub)...)
+	n := node(t, c, account("documented", "", "")...)
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "rights", &box, mqtttest.Persistent)
 	testutil.Must(t, client.Subscribe(2, "rights/#", "+/any"))
@@ -109,6 +125,22 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 	if code, body := readyz(t, n); code != http.StatusOK || body != "ok\n" {
 		t.Errorf("/readyz returned %d %s", code, body)
 	}
+	said := n.Diagnose("doctor") + n.Diagnose("check") + n.Log()
+	if !strings.Contains(said, "has flushDiskType=ASYNC_FLUSH") || strings.Contains(said, superUserSecret) {
+		t.Errorf("want the broker's flush mode, but not its super user's password:\n%s", said)
+	}
+}
+
+// documentedRights returns the actions that the manual's commands allow, by resource.
+func documentedRights(t *testing.T) map[string][]string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/rocketmq/setup.md")
+	testutil.Must(t, err)
+	rights := map[string][]string{}
+	for _, m := range regexp.MustCompile(`mqadmin createAcl .* -r '(.+)' -a (\S+) -d Allow`).FindAllStringSubmatch(string(page), -1) {
+		rights[m[1]] = strings.Split(m[2], ",")
+	}
+	return rights
 }
 
 // readyz returns a node's response to /readyz.

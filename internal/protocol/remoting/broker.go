@@ -5,12 +5,20 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
+	"regexp"
 	"strings"
 	"time"
 )
 
-// BrokerConfig returns the configuration of a broker and of its message store. With access control
-// enabled, it requires administrator permissions.
+// secretSetting matches the names of the broker settings that can hold credentials, such as
+// initAuthenticationUser, innerClientAuthenticationCredentials and metricsGrpcExporterHeader.
+var secretSetting = regexp.MustCompile(`(?i)authentication|credential|password|secret|exporterHeader|proxyConfig`)
+
+// BrokerConfig returns the configuration of a broker and of its message store. The broker includes
+// the passwords of its super users, which are removed here so that no caller can reveal them. Since
+// 5.5.1, access control requires Get on the cluster, as it does for BrokerRuntime and
+// GroupsWithOffsets.
 func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]string, error) {
 	r, err := c.invoke(ctx, addr, &command{code: codeBrokerConfig})
 	if err != nil {
@@ -20,6 +28,7 @@ func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]stri
 	if err != nil {
 		return nil, fmt.Errorf("broker config of %s: %w", addr, err)
 	}
+	maps.DeleteFunc(conf, func(name, _ string) bool { return secretSetting.MatchString(name) })
 	return conf, nil
 }
 

@@ -192,6 +192,21 @@ func TestKV(t *testing.T) {
 	}
 }
 
+func TestBrokerConfigOmitsCredentials(t *testing.T) {
+	s := remotingtest.Start(t, func(r *remotingtest.Request) {
+		r.Reply(CodeSuccess, "", nil, []byte(`flushDiskType=SYNC_FLUSH
+initAuthenticationUser={"username":"root","password":"a=1"}
+innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"b"}
+metricsGrpcExporterHeader=token:c
+socksProxyConfig={"0.0.0.0/0":{"username":"u","password":"d"}}
+`))
+	})
+	conf, err := client(t, Options{}).BrokerConfig(t.Context(), s.Addr())
+	if want := map[string]string{"flushDiskType": "SYNC_FLUSH"}; err != nil || !maps.Equal(conf, want) {
+		t.Errorf("got %v, %v; want %v", conf, err, want)
+	}
+}
+
 func TestBrokerInfo(t *testing.T) {
 	ctx := context.Background()
 	c, addr := fake(t, &remotingtest.Broker{})

@@ -101,7 +101,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 		return []Finding{{
 			Key: "no-status " + master, Level: LevelWarning,
 			Text: fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err),
-			Hint: "it responds, but the account lacks a permission; see docs/rocketmq/setup.md",
+			Hint: GrantHint(err),
 		}}
 	default:
 		all := []Finding{{
@@ -122,7 +122,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 func examineSettings(ctx context.Context, client *remoting.Client, name, addr string) []Finding {
 	conf, err := client.BrokerConfig(ctx, addr)
 	if err != nil {
-		return nil // With access control enabled, only administrators may read the settings.
+		return nil // The request for its status has just succeeded, and needs the same permission.
 	}
 	return append(examineDurability(name, parseDurability(conf)), examineWaits(name, conf)...)
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,6 +55,17 @@ func ObserveError(t *health.Tracker, e *remoting.ResponseError) {
 	}
 }
 
+// GrantHint explains how to grant the permission for whose lack a broker has denied a request. It
+// returns "" if err has another cause.
+func GrantHint(err error) string {
+	if e, ok := errors.AsType[*remoting.ResponseError](err); ok {
+		if d, _ := e.Denied(); d.Permission != "" {
+			return howToGrant(d)
+		}
+	}
+	return ""
+}
+
 // howToGrant explains how to grant a missing permission, for the ACL version that denied the
 // request.
 func howToGrant(d remoting.Denied) string {
@@ -62,6 +74,9 @@ func howToGrant(d remoting.Denied) string {
 		return "set admin: true for the account in the brokers' plain_acl.yml, or create the topics yourself"
 	case d.Plain:
 		return "add the topic or group with PUB|SUB to the account in the brokers' plain_acl.yml"
+	case strings.HasPrefix(d.Resource, "Cluster:"):
+		return "run mqadmin updateAcl with -r 'Cluster:*' -a Get -d Allow for the account, as RocketMQ requires since 5.5.1; " +
+			"see docs/rocketmq/setup.md#access-rights"
 	case d.Permission == "Create":
 		return "run mqadmin updateAcl with -a Create for the account and resource, or create the topics yourself"
 	}

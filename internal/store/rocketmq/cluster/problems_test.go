@@ -47,6 +47,11 @@ func testProblems(t *testing.T) {
 				Code: 16, Request: 11, Remark: "User:u has no permission to access Group:g from 127.0.0.1, the decision is deny.",
 			}, []string{"right=Sub", "resource=Group:g"},
 		},
+		{
+			remoting.ResponseError{
+				Code: 16, Request: 26, Remark: "User:u has no permission to access Cluster:c from 127.0.0.1, no matched policies.",
+			}, []string{"right=Get", "resource=Cluster:c", "-r 'Cluster:*' -a Get"},
+		},
 		{remoting.ResponseError{Code: 16, Remark: "check signature failed."}, []string{"does not accept the account", "rocketmqSecretKey"}},
 		{
 			remoting.ResponseError{
@@ -73,8 +78,8 @@ func testProblems(t *testing.T) {
 			t.Errorf("%v: %d lines, want one with %v\n%s", &tt.e, n, tt.want, out.String())
 		}
 	}
-	if n := len(tr.Public()); n != 7 {
-		t.Errorf("got %d problems, want 7: %q", n, health.Lines(tr.Public()))
+	if n := len(tr.Public()); n != 8 {
+		t.Errorf("got %d problems, want 8: %q", n, health.Lines(tr.Public()))
 	}
 	for i := range 100 { // Clients control the topic names that get denied.
 		ObserveError(tr, &remoting.ResponseError{

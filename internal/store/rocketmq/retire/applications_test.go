@@ -26,7 +26,8 @@ func (w *world) holdTimers(pending int, code int32) {
 		case r.Code == codeBrokerConfig:
 			r.Reply(0, "", nil, nil)
 		case r.Code == codeBrokerRuntime:
-			r.Reply(code, "", nil, fmt.Appendf(nil, `{"table":{"timerOffsetBehind":"0","timerCongestNum":"%d"}}`, pending))
+			remark := "User:u has no permission to access Cluster:c from 127.0.0.1, no matched policies."
+			r.Reply(code, remark, nil, fmt.Appendf(nil, `{"table":{"timerOffsetBehind":"0","timerCongestNum":"%d"}}`, pending))
 		default:
 			return false
 		}
@@ -48,6 +49,9 @@ func TestScheduledMessagesKeepTheBroker(t *testing.T) {
 			status := w.reach(n, "b", "a", retire.Waiting)
 			if !strings.HasPrefix(status.Detail, want) || !strings.Contains(status.Hint, "--ignore-scheduled") {
 				t.Errorf("got %+v, want %q", status, want)
+			}
+			if strings.Contains(status.Hint, "-r 'Cluster:*' -a Get") != (code == remoting.CodeNoPermission) {
+				t.Errorf("code %d got the hint %q", code, status.Hint)
 			}
 			status, err := n.Retire(t.Context(), retire.Request{Broker: "b", IgnoreScheduled: true})
 			if err != nil || status.State != retire.Safe || !strings.Contains(status.Detail, "except") {

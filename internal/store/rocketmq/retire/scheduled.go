@@ -1,6 +1,7 @@
 package retire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,12 +16,14 @@ import (
 // waiters finds them. The status is empty if there are none.
 func (r *Retirer) checkScheduled(ctx context.Context, b *cluster.Broker) (Status, error) {
 	var held, unknown []string
+	var grant string
 	for _, s := range r.Cluster.Client.ScheduledMessages(ctx, b.Addr()) {
 		switch {
 		case s.Err == nil:
 			held = append(held, fmt.Sprintf("%s (%d)", s.Kind, s.Count))
 		case cluster.IsDenied(s.Err), errors.Is(s.Err, remoting.ErrUncountable):
 			unknown = append(unknown, fmt.Sprintf("%s (%v)", s.Kind, s.Err))
+			grant = cmp.Or(grant, cluster.GrantHint(s.Err))
 		default:
 			return Status{}, fmt.Errorf("count the %s on %s: %w", s.Kind, b.Name, s.Err)
 		}
@@ -34,6 +37,9 @@ func (r *Retirer) checkScheduled(ctx context.Context, b *cluster.Broker) (Status
 	}
 	if len(unknown) > 0 {
 		details = append(details, "cannot tell whether "+b.Name+" holds "+strings.Join(unknown, " or "))
+	}
+	if grant != "" {
+		hint = grant + "; or " + hint
 	}
 	if len(details) == 0 {
 		return Status{}, nil
