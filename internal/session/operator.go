@@ -145,6 +145,10 @@ func (m *Manager) publishUnchecked(msg *store.Message, canRefuse bool) (store.Po
 		}
 	}
 	at, err := m.appendAt(msg, delay)
+	// A bridge's own message needs no acknowledgment, and the bridge would repeat it after an error.
+	if !canRefuse && errors.Is(err, store.ErrNotDurable) {
+		err = nil
+	}
 	if err != nil {
 		return noPosition, storeFault(err)
 	}

@@ -43,6 +43,9 @@ var (
 	ErrUnavailable = errors.New("store: unavailable")
 	// ErrBehind accompanies ErrUnavailable if the cause is this node's own lag, and not a server.
 	ErrBehind = errors.New("this node has not caught up")
+	// ErrNotDurable accompanies ErrUnavailable if the message is stored, delivered and retained,
+	// but less durably than configured. It must be neither acknowledged nor appended again.
+	ErrNotDurable = errors.New("the message is stored, but requireSendOk forbids acknowledging it")
 	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
 	// create one, or may not use the one that exists.
 	ErrTopic = errors.New("store: topic refused")

@@ -12,6 +12,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -184,7 +185,7 @@ func (l *Log) next() (ev event, ok bool) {
 
 // Appended implements store.Completion.
 func (l *Log) Appended(_ uint64, _ store.Position, err error) {
-	if err == nil {
+	if err == nil || errors.Is(err, store.ErrNotDurable) {
 		l.stats.Stored.Add(1)
 		return
 	}

@@ -188,6 +188,17 @@ func TestRefused(t *testing.T) {
 	}
 }
 
+func TestEventThatIsNotDurableCountsAsStored(t *testing.T) {
+	g := open()
+	g.err = store.ErrNotDurable
+	l := newLog(g, 0)
+	l.Add(&session.Event{Client: "c"})
+	closed(t, l)
+	if l.Stats().Refused.Load() != 0 || l.Stats().Stored.Load() != 1 {
+		t.Errorf("%d refused, %d stored", l.Stats().Refused.Load(), l.Stats().Stored.Load())
+	}
+}
+
 // If the store is blocked, Close returns at its deadline with an error that says how many events
 // are still buffered. The goroutine exits once the store is closed.
 func TestCloseInTime(t *testing.T) {

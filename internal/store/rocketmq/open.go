@@ -94,6 +94,7 @@ func (s *Store) build() {
 		MessageTopics:    func() []string { return append(s.registry.KnownTopics(), s.source.Subscribed()...) },
 		RegisteredTopics: func() []string { return s.registry.TopicsOf("#") },
 		WriteProbe:       func(ctx context.Context, q *cluster.Queue) error { return s.registry.WriteProbe(ctx, q) },
+		FailOver:         func(b *cluster.Broker) { s.producer.FailOver(b) },
 		NamesReserved:    func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:        func() { s.registry.Refresh() },
 	})
@@ -115,7 +116,7 @@ func (s *Store) build() {
 	})
 	s.producer = produce.New(produce.Options{
 		Cluster: s.cluster, Logs: s.logs, Stats: &s.stats.produceStats, IDs: s.ids, Node: s.node, Clock: o.Clock, Monotonic: o.Monotonic,
-		QueueFailover: o.QueueFailover, MaxBatchBytes: o.MaxBatchBytes, MaxPendingBytes: o.MaxPendingBytes, RequireSendOK: o.RequireSendOK,
+		QueueFailover: o.QueueFailover, MaxBatchBytes: o.MaxBatchBytes, MaxPendingBytes: o.MaxPendingBytes,
 		AddLMQs: func(e *codec.Encoder, topic string, out codec.Encoded) (codec.Encoded, int) {
 			return s.java.AddLMQs(e, topic, out)
 		},

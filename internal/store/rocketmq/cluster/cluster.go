@@ -93,6 +93,8 @@ type Options struct {
 	RegisteredTopics func() []string
 	// WriteProbe writes a record without meaning to a queue of the registry, through Write.
 	WriteProbe func(context.Context, *Queue) error
+	// FailOver calls Cluster.FailOver, and moves the messages that are waiting for the broker.
+	FailOver func(*Broker)
 	// RouteChanged is called, with no lock held, when a topic gains queues or exists again.
 	RouteChanged func(topic string)
 	// NamesReserved receives the broker and cluster names, which client topics must not use.

@@ -160,6 +160,8 @@ func (c *Cluster) Outages(failing map[*Broker]error) (all []health.Problem) {
 		case c.opts.Problems.IsRaised(health.RocketMQBrokerUnreachable, b.Addr()):
 			continue // that problem names the broker
 		case j.state().isDown() || (err != nil && IsUnreachable(err)):
+		case err == nil && c.opts.Problems.IsRaised(health.RocketMQLessDurable, b.Name):
+			continue // that problem has the cause and the remedy
 		case j.state().isFailedOver() || err != nil:
 			what = "is rejecting requests"
 		default:

@@ -4,12 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // A broker is judged by three kinds of requests, each by the same rule. A failed request raises a
 // suspicion, a failed probe confirms it, and a success of the same kind ends it. So a broker with a
 // full disk does not recover by answering reads, and the errors of one topic never fail a broker.
 // Probes repeat until one succeeds, whether or not any client needs the broker.
+//
+// With Options.RequireSendOK, the status of the stored writes counts too. A broker that stores them
+// less durably than configured still serves sessions, subscribers and QoS 0, so it is not failing,
+// and the node stays ready. But no publish can be acknowledged, so its topics fail over.
 //
 // This file has the rules, and neither reads the clock nor sends requests. health.go connects it to
 // the rest of the store, and probe.go runs the probes that it asks for.
@@ -75,6 +81,9 @@ type judge struct {
 	movedAt  time.Time // when the address of the master last changed
 	failedAt time.Time // zero unless the broker has failed over
 	reviewAt time.Time // when to consider the end of that failover
+
+	status     remoting.SendStatus // of the last stored write; SendOK if that is unknown
+	notOKSince time.Time           // when a write first had another status after the last SEND_OK
 }
 
 func (j *judge) state() state {
@@ -102,7 +111,23 @@ func (j *judge) state() state {
 func (j *judge) worksAgain() bool {
 	w := &j.of[writes]
 	hasWritten := w.probeErr == nil && w.succeededAt.After(j.failedAt)
-	return !j.of[pings].isSuspected() && (!w.isSuspected() || hasWritten)
+	return !j.of[pings].isSuspected() && (!w.isSuspected() || hasWritten) && j.status == remoting.SendOK
+}
+
+// noteStatus records the status of a write that has succeeded. It reports whether the broker has
+// withheld SEND_OK for so long that it should fail over.
+func (j *judge) noteStatus(status remoting.SendStatus, now time.Time) (isOverdue bool) {
+	if status == remoting.SendOK {
+		if j.status != remoting.SendOK {
+			j.of[writes].recoveredAt = now
+		}
+		j.status, j.notOKSince = status, time.Time{}
+		return false
+	}
+
+	j.status, j.notOKSince = status, earliest(j.notOKSince, now)
+	j.verify(writes, now)
+	return now.Sub(j.notOKSince) >= j.failover && !j.state().isFailedOver()
 }
 
 // noteFailure records that a read or a write has failed.
@@ -189,7 +214,7 @@ func (j *judge) tick(now time.Time) (start []probe) {
 		}
 		e.probeAt = time.Time{}
 
-		needsSuccess := e.isSuspected() || e.succeededAt.Before(e.wantedAt)
+		needsSuccess := e.isSuspected() || e.succeededAt.Before(e.wantedAt) || (kind == writes && j.status != remoting.SendOK)
 		isQuiet := now.Sub(e.succeededAt) >= j.probeAfter()
 		if kind == pings || (needsSuccess && isQuiet) {
 			e.startedAt = now
@@ -235,6 +260,10 @@ func (j *judge) noteProbe(p probe, err error, now time.Time) (counted bool) {
 	case !e.succeededAt.Before(p.startedAt): // A success during the probe is newer evidence.
 	case e.isSuspected() && !IsBusy(err):
 		e.probeErr = err
+	}
+	// A status must not outlive the writes that could end it, for example on a lost broker.
+	if p.kind == writes && !e.succeededAt.After(p.startedAt) && err != nil && !IsBusy(err) {
+		j.status = remoting.SendOK
 	}
 	j.probeLater(e, now)
 	return true

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -20,6 +21,7 @@ type trial struct {
 	broken   [requestKinds]bool
 	hung     bool // whether probes stay in flight
 	inFlight []probe
+	answer   remoting.SendStatus // of the writes that succeed
 }
 
 func newTrial() *trial {
@@ -30,7 +32,8 @@ func newTrial() *trial {
 var trialEvents = map[string]func(*trial){
 	"stop":     func(r *trial) { r.broken = [requestKinds]bool{true, true, true} },
 	"fill":     func(r *trial) { r.broken = [requestKinds]bool{writes: true} },
-	"repair":   func(r *trial) { r.broken = [requestKinds]bool{} },
+	"repair":   func(r *trial) { r.broken, r.answer = [requestKinds]bool{}, remoting.SendOK },
+	"noslave":  func(r *trial) { r.answer = remoting.SlaveNotAvailable },
 	"hang":     func(r *trial) { r.hung = true },
 	"resume":   func(r *trial) { r.hung = false },
 	"read":     func(r *trial) { r.request(reads) },
@@ -47,6 +50,9 @@ func (r *trial) request(kind requestKind) bool {
 		r.noteSilence(r.now)
 	} else if !r.broken[kind] {
 		r.of[kind].succeed(r.now)
+		if kind == writes && r.noteStatus(r.answer, r.now) {
+			r.failOver(r.now)
+		}
 		return true
 	}
 	r.noteFailure(kind, r.now)
@@ -108,6 +114,14 @@ func TestVerdicts(t *testing.T) {
 		"fill write 10s failover repair 2s":             up,
 		"fill write 10s failover repair 1s badtopic 1s": suspected,
 
+		// Without SEND_OK, probes alone lead to the failover and to its end.
+		"noslave write 9s":                         up,
+		"noslave write 14s":                        failedOver,
+		"noslave write 1h":                         failedOver,
+		"noslave write 9s repair write noslave 1m": up,
+		"noslave write 1m repair write":            recovering,
+		"noslave write 1m repair 6s":               up,
+
 		// A ping that began before the suspicion, or at another address, confirms nothing.
 		"hang check 1s stop read resume":       suspected,
 		"stop check hang 1s move resume":       suspected,
@@ -142,7 +156,7 @@ func TestEveryVerdictEnds(t *testing.T) {
 
 		r := newTrial()
 		r.run(strings.Join(script, " ") + " resume repair 6s")
-		if r.state() != up || !r.nextTick().IsZero() {
+		if r.state() != up || r.status != remoting.SendOK || !r.nextTick().IsZero() {
 			t.Fatalf("seed %d, %s: the state is %d, and the next tick at %v", seed, script, r.state(), r.nextTick())
 		}
 	}

@@ -55,7 +55,7 @@ func (c *Cluster) sendProbe(b *Broker, p probe, results chan<- probeResult) {
 	if p.kind == pings {
 		r.addr, r.err = c.ping(b)
 	} else {
-		r.err = c.probeRegistry(b, p.kind)
+		r.err = c.probeRegistry(c.Context, b, p.kind)
 	}
 
 	select {
@@ -85,7 +85,7 @@ func (c *Cluster) ping(b *Broker) (addr string, err error) {
 }
 
 // probeRegistry reads or writes the registry on b. The request is noted like any other.
-func (c *Cluster) probeRegistry(b *Broker, kind requestKind) error {
+func (c *Cluster) probeRegistry(ctx context.Context, b *Broker, kind requestKind) error {
 	if _, err := b.LiveAddr(); err != nil {
 		b.noteResult(kind, err)
 		return err
@@ -97,9 +97,9 @@ func (c *Cluster) probeRegistry(b *Broker, kind requestKind) error {
 
 	var err error
 	if kind == writes {
-		err = c.opts.WriteProbe(c.Context, q)
+		err = c.opts.WriteProbe(ctx, q)
 	} else {
-		_, err = c.AwaitPull(c.Context, q, c.StartPull(q, 0, 1))
+		_, err = c.AwaitPull(ctx, q, c.StartPull(q, 0, 1))
 	}
 	if IsMissing(err) || IsForbidden(err) {
 		return errNoProbe

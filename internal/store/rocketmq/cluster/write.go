@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -98,22 +97,9 @@ func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
 		if !isBrokerFault {
 			return
 		}
-	} else if status != remoting.SendOK {
-		raise(c.opts.Problems, health.RocketMQLessDurable, b.Name, "", "broker", b.Name, "status", DescribeStatus(status))
 	}
 	b.noteResult(writes, err)
-}
-
-// DescribeStatus explains a status other than SEND_OK.
-func DescribeStatus(status remoting.SendStatus) string {
-	switch status {
-	case remoting.FlushDiskTimeout:
-		return "FLUSH_DISK_TIMEOUT: the broker's disk is slow"
-	case remoting.SlaveNotAvailable:
-		return "SLAVE_NOT_AVAILABLE: the broker has no slave that is in sync"
-	case remoting.FlushSlaveTimeout:
-		return "FLUSH_SLAVE_TIMEOUT: the broker's slave is slow"
-	default:
-		return fmt.Sprintf("status %d", status)
+	if err == nil {
+		c.noteStatus(b, status)
 	}
 }

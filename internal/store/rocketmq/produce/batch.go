@@ -61,6 +61,7 @@ type Item struct {
 	Deadline time.Duration // when the message times out, on the clock of Producer.Elapsed
 
 	qos0        bool // the publisher does not wait for a result
+	IsWill      bool // the message is a will, as opposed to a delayed message
 	HasLMQs     bool // the message lists LMQs
 	Moved       bool // the message has already moved from its original queue
 	MaybeStored bool // the message may already be in the queue, so it is marked as a resend

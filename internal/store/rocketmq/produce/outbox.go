@@ -55,8 +55,8 @@ type Outbox struct {
 // outcome is the result of a run of consecutive messages.
 type outcome struct {
 	b        *batch // batch to recycle afterward; may be nil
-	items    []Item // not empty if err is nil
-	first    int64  // broker offset of the first message, if err is nil
+	items    []Item // not empty if IsStored(err)
+	first    int64  // broker offset of the first message, if IsStored(err)
 	err      error
 	timedOut bool // later messages of the same streams are stale until this is reported
 }
@@ -223,7 +223,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
-		o.send(next)
+		o.sendNext(next)
 	}
 	o.notify(false)
 }
@@ -275,16 +275,16 @@ func (o *Outbox) notifyLocked(mayWait bool) {
 // notifyOutcome reports one outcome, and then returns the messages' bytes to the budget.
 func (o *Outbox) notifyOutcome(out *outcome) {
 	p := o.producer
-	succeeded := out.err == nil
+	isStored := IsStored(out.err)
 
 	// New subscriptions start at notifiedUpTo. Failed messages have no offsets, and counting them
 	// would make a subscription skip the next messages.
-	if succeeded {
+	if isStored {
 		last := out.first + int64(len(out.items)-1)
 		// There is no race, because only one goroutine reports results at a time.
 		o.notifiedUpTo.Store(max(o.notifiedUpTo.Load(), o.Log.Offsets.Logical(last)+1))
 	}
-	if succeeded && haveSenders(out.items) {
+	if isStored && haveSenders(out.items) {
 		o.ensureCurrent()
 	}
 
@@ -292,7 +292,7 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 	at := store.Position{Queue: o.Log.Key}
 	for i := range out.items {
 		e := &out.items[i]
-		if succeeded {
+		if isStored {
 			at.Offset = o.Log.Offsets.Logical(out.first + int64(i))
 		}
 		p.notify(e, at, out.err)
@@ -340,6 +340,10 @@ func (o *Outbox) ensureCurrent() {
 
 // notify reports the result of one message.
 func (p *Producer) notify(e *Item, at store.Position, err error) {
+	isStored := IsStored(err)
+	if isStored && (e.qos0 || e.IsWill) { // There is no acknowledgment to withhold.
+		err = nil
+	}
 	switch {
 	case err == nil:
 	case e.qos0:
@@ -347,13 +351,13 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	default:
 		p.stats.Refused.Add(1)
 	}
-	if err != nil {
+	if !isStored {
 		at = store.Position{}
 	}
-	maybeStored := e.MaybeStored || (err != nil && isAppended(err))
+	maybeStored := e.MaybeStored || (isStored && err != nil)
 	switch {
 	// The message may have been stored after newer ones, so it must not be retained.
-	case e.Sender != nil && err == nil && p.isSuperseded(e):
+	case e.Sender != nil && isStored && p.isSuperseded(e):
 		e.Sender.Ended(store.Position{}, errMoved, true)
 	case e.Sender != nil:
 		e.Sender.Ended(at, err, maybeStored)

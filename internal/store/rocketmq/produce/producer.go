@@ -60,8 +60,6 @@ type Options struct {
 	QueueFailover   time.Duration // how long a failed message keeps being resent
 	MaxBatchBytes   int           // maximum size of one request
 	MaxPendingBytes int64         // limit on unacknowledged bytes, beyond which publishers block
-	// Fail messages that a broker stored with weaker durability than configured.
-	RequireSendOK bool
 
 	// SelectQueue returns the queue for an MQTT topic. It may block.
 	SelectQueue func(topic string) (*cluster.Queue, error)

@@ -168,8 +168,9 @@ func (o *Outbox) resumeBatch(b *batch) {
 	expired := b.countExpired(now) > 0
 	o.mu.Unlock()
 
-	// A busy broker still works, and a paused node has not asked it.
-	mayBeBrokersFault := expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused)
+	// A busy broker still works, and a paused node has not asked it. The cluster itself fails over
+	// a broker that is less durable than required.
+	mayBeBrokersFault := expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused) && !errors.Is(b.err, cluster.ErrLessDurable)
 	switch br := o.Log.Broker; {
 	case finished:
 	case mayBeBrokersFault && br.ShouldFailOver():
@@ -279,6 +280,9 @@ func (o *Outbox) unavailableError(err error) error {
 	if errors.Is(err, ErrPaused) {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
+	if errors.Is(err, cluster.ErrLessDurable) {
+		return err
+	}
 	what := "did not respond"
 	advice := "check that the broker is running and reachable from this host"
 	switch outcome, answered := cluster.OutcomeOf(err); {
@@ -294,26 +298,30 @@ func (o *Outbox) unavailableError(err error) error {
 		store.ErrUnavailable, o.Log.Name.Broker, o.Log.Name.Topic, what, o.producer.opts.QueueFailover, advice, err)
 }
 
-// errNotDurable is the error for a message that was stored with weaker durability than configured,
-// when RequireSendOK is set.
-var errNotDurable = errors.New("stored, but not as durably as requireSendOk=true requires")
-
-// isAppended reports whether a message that failed with err is nevertheless in the queue.
-func isAppended(err error) bool { return errors.Is(err, errNotDurable) }
-
-// CheckStatus counts and logs a send status other than SEND_OK. It returns an error if the n
-// messages must fail because of it.
+// CheckStatus counts and logs a send status other than SEND_OK. It returns an error that wraps
+// store.ErrNotDurable if the n messages must not be acknowledged because of it.
 func (p *Producer) CheckStatus(q cluster.QueueName, n int, status remoting.SendStatus) error {
-	if status == remoting.SendOK {
-		return nil
+	if status != remoting.SendOK {
+		p.stats.NotOK.Add(int64(n))
 	}
-	what := cluster.DescribeStatus(status)
-	p.stats.NotOK.Add(int64(n))
-	p.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured",
-		"topic", q.Topic, "broker", q.Broker, "status", what,
-		"refused", p.opts.RequireSendOK)
-	if !p.opts.RequireSendOK {
-		return nil
+	return p.cluster.StatusError(q, status)
+}
+
+// IsStored reports whether a message with the result err is in its queue, at a known position.
+func IsStored(err error) bool { return err == nil || errors.Is(err, store.ErrNotDurable) }
+
+// sendNext sends b, the new in-flight batch, after the broker has stored its predecessor. If the
+// broker is less durable than required, each request can take seconds and ends in a refusal. The
+// messages that have not been sent therefore move or time out, as if their own request had failed.
+func (o *Outbox) sendNext(b *batch) {
+	err := o.Log.Broker.CheckDurable()
+	if err == nil {
+		o.send(b)
+		return
 	}
-	return fmt.Errorf("topic %s on broker %s: %w: %s", q.Topic, q.Broker, errNotDurable, what)
+	b.err = err
+	o.mu.Lock()
+	o.requested = false
+	o.mu.Unlock()
+	o.producer.cluster.Tasks.Go(func() { o.resumeBatch(b) })
 }

@@ -8,9 +8,9 @@ import (
 // Sender owns a message whose completion involves more than notifying the publisher. QoS 2
 // messages, will messages and retained messages each have a Sender. The outbox calls its methods.
 type Sender interface {
-	// Ended reports the result of the message, which is stored at the given position unless err is
-	// set. If maybeStored is true, the message may be in the queue despite err, or may be in it
-	// twice. Ended may block on the session log.
+	// Ended reports the result of the message, which is stored at the given position if
+	// IsStored(err). If maybeStored is true, the message may be in the queue despite err, or may be
+	// in it twice. Ended may block on the session log.
 	Ended(at store.Position, err error, maybeStored bool)
 	// MoveTo asks the Sender to move the message to another outbox. If it returns false, the
 	// producer moves the message itself.
@@ -27,8 +27,8 @@ type Recorder interface {
 	// record then does not replace the messages that were published after that time, which is in
 	// Unix milliseconds.
 	Backdate(m *store.Message, published int64)
-	// Write writes the record and then calls done exactly once, on any goroutine. If err is not
-	// nil, it writes nothing.
+	// Write writes the record and then calls done exactly once, on any goroutine. It writes
+	// nothing unless IsStored(err). done gets err, unless the record has failed.
 	Write(at store.Position, err error, maybeStored bool, done func(error))
 	// Forget is called instead of Write if the message was never sent.
 	Forget()

@@ -139,7 +139,7 @@ func (w *unbatched) handleResponse(i int, res remoting.SendResult, err error) {
 	one.ended, one.res, one.err, one.notDurable = true, res, err, notDurable
 	w.inFlight--
 	switch {
-	case err != nil:
+	case err != nil, notDurable != nil:
 		w.failed = true
 	case one.next > 0:
 		w.ready = append(w.ready, one.next)
@@ -175,7 +175,7 @@ func (w *unbatched) finish() {
 	case left && f.resend != nil:
 		o.sendAgain(b, f.resend)
 	case next != nil:
-		o.send(next)
+		o.sendNext(next)
 	}
 	o.notify(false)
 }

@@ -1,6 +1,7 @@
 package retain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -51,17 +52,19 @@ type pendingRecord struct {
 
 	annotation []byte
 	validUntil time.Time // see systemlog.Record
+	isAcked    bool      // whether a publisher gets an acknowledgment
 }
 
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
 // the byte budget. If it returns an error, nothing has been written.
 func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
+	isAcked := m.QoS > 0 && !m.Will
 	g, m := l.producer, m.RetainedValue()
 	q := l.queues[l.view.QueueOf(m.Topic)]
 	if err := q.checkWritable(g.Elapsed(), l.opts.QueueFailover); err != nil {
 		return nil, err
 	}
-	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
+	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m)), isAcked: isAcked}
 	limit := min(l.opts.MaxMessageBytes+codec.MaxProperties+produce.ResendOverhead, q.Current().Broker.MaxMessageBytes())
 	if r.size > int64(limit) {
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
@@ -88,16 +91,19 @@ func (r *pendingRecord) Backdate(m *store.Message, published int64) {
 }
 
 // Write implements produce.Recorder. It appends the record of a message that RocketMQ stored at the
-// given position, and then calls done. If err is not nil, the message was not stored and no record
-// is written. Write does not block.
+// given position, and then calls done. A message that is not durable is retained too, because
+// subscribers have received it. After any other error, no record is written. Write does not block.
 //
 // maybeStored means that the message was sent more than once, so that an original may precede this
 // position. The record then gets the position of the original.
 func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, done func(error)) {
-	if err != nil {
+	if !produce.IsStored(err) {
 		r.release()
 		done(err)
 		return
+	}
+	if notify := done; err != nil {
+		done = func(recordErr error) { notify(cmp.Or(recordErr, err)) }
 	}
 	due := r.l.producer.Deadline()
 	if !maybeStored {
@@ -116,9 +122,9 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 // record appends the record for a message that is stored at the given position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
-	rec := systemlog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, ValidUntil: r.validUntil}
+	rec := systemlog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, ValidUntil: r.validUntil, NeedsSendOK: r.isAcked}
 	rec.Done = func(err error) {
-		if err != nil && !errors.Is(err, store.ErrTooLarge) {
+		if !produce.IsStored(err) && !errors.Is(err, store.ErrTooLarge) {
 			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}
 		r.recorded(err, done)
@@ -128,7 +134,7 @@ func (r *pendingRecord) record(at store.Position, due time.Duration, done func(e
 
 // recorded completes r with the result of writing its record.
 func (r *pendingRecord) recorded(err error, done func(error)) {
-	if err != nil {
+	if !produce.IsStored(err) {
 		r.l.opts.Stats.NotRetained.Add(1)
 	} else {
 		r.q.NoteWritten(1 + r.size/recordWeightBytes)

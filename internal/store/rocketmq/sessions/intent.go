@@ -21,8 +21,8 @@ import (
 //   - The message is stored. A Fulfilled record is written, and the client is acknowledged.
 //   - The message is definitely rejected. A Refused record is written, and the client gets an
 //     error.
-//   - The outcome is unknown. The intent stays pending, and when the client resends the message,
-//     the queue is searched for its key.
+//   - The outcome is unknown, or the message is not durable. The intent stays pending, and when the
+//     client resends the message, the queue is searched for its key.
 //
 // As a result, the message is stored exactly once regardless of when a node crashes, and a client
 // that has been acknowledged never has to resend it.
@@ -125,16 +125,17 @@ func (rs *intents) awaitRetry(r *intent) {
 func (rs *intents) findStored(r *intent, m *store.Message) bool {
 	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
-	at, ok, err := rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
+	at, ok, err := rs.k.findDurable(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
 	for wait := cluster.MinBackoff; errors.Is(err, store.ErrUnavailable); wait = min(2*wait, cluster.MaxBackoff) {
-		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && !q.Broker.MayRead() && !q.IsWritable() {
+		q := rs.k.cluster.FindQueue(r.durable.At.Queue)
+		if q != nil && !q.IsWritable() && (!q.Broker.MayRead() || errors.Is(err, cluster.ErrLessDurable)) {
 			break
 		}
 		syncutil.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			break
 		}
-		at, ok, err = rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
+		at, ok, err = rs.k.findDurable(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
 	}
 	switch {
 	case errors.Is(err, errQueueGone):
@@ -246,12 +247,12 @@ func (r *intent) Ended(at store.Position, err error, maybeStored bool) {
 	retain := r.retain
 	r.retain = nil
 	// An error is reported on this goroutine, before the publisher's next message can overtake.
-	if retain == nil || err != nil {
+	if retain == nil || !produce.IsStored(err) {
 		produce.ForgetRecord(retain)
 		r.finish(at, err, maybeStored)
 		return
 	}
-	retain.Write(at, nil, maybeStored, func(err error) {
+	retain.Write(at, err, maybeStored, func(err error) {
 		r.set.k.cluster.Tasks.Go(func() { r.finish(at, err, true) })
 	})
 }

@@ -29,6 +29,25 @@ func (k *Keeper) findAttempt(
 	return at, found, err
 }
 
+// findDurable is like findAttempt, for a message that is acknowledged once it has been found. It
+// fails unless that message is as durable as required.
+func (k *Keeper) findDurable(
+	ctx context.Context, topic, key string, from store.Position, since int64,
+) (at store.Position, found bool, err error) {
+	// A master may hide a message until its slave has it, and the message would be sent again.
+	if q := k.cluster.FindQueue(from.Queue); q != nil {
+		if err := q.Broker.CheckDurable(); err != nil {
+			k.cluster.BeforeWait()
+			return at, false, err
+		}
+	}
+	at, found, err = k.findAttempt(ctx, topic, key, from, since)
+	if q := k.cluster.FindQueue(from.Queue); found && err == nil && q != nil {
+		err = k.cluster.ConfirmDurable(ctx, q.Broker)
+	}
+	return at, found && err == nil, err
+}
+
 // queueForRetry returns the queue for a message that findAttempt has not found in the given queue.
 // It prefers that queue, because readers drop the duplicate there if the earlier request is still
 // executed, which is likely in a broker that has just resumed. It does not insist on a queue that

@@ -25,6 +25,10 @@ import (
 //     another queue.
 //   - The outcome is unknown. The will stays claimed.
 //
+// A will counts as stored even if it is not durable, because nobody gets an acknowledgment for it,
+// and its client could not connect otherwise. A delayed message has been acknowledged, so it stays
+// claimed until its copy is durable.
+//
 // A node that retries a claimed will, whether it is this node or another one after this node died,
 // first searches for the message at the claimed position. The message has the same key on every
 // node, and a retry is marked as a resend, so readers drop the duplicate even if the first attempt
@@ -124,7 +128,11 @@ func (w *willSend) claimWill(m *store.Message) error {
 	if before.Since != 0 {
 		ctx, cancel := context.WithTimeout(w.k.ctx, w.k.opts.QueueFailover)
 		defer cancel()
-		switch at, found, err := w.k.findAttempt(ctx, w.topic, codec.WillKey(w.client, w.id), before.At, before.Since); {
+		find := w.k.findAttempt
+		if store.IsDelayedKey(w.client) {
+			find = w.k.findDurable
+		}
+		switch at, found, err := find(ctx, w.topic, codec.WillKey(w.client, w.id), before.At, before.Since); {
 		case errors.Is(err, errQueueGone):
 		case err != nil:
 			return fmt.Errorf("check whether the will of %.200q was already published: %w", w.client, err)
@@ -225,7 +233,7 @@ func (w *willSend) put() {
 	w.raw = nil
 	w.outbox.PutEncoded(&produce.Item{
 		Topic: w.topic, Sender: w, Size: w.size, HasLMQs: w.lmq, Deadline: w.deadline, Moved: true, MaybeStored: w.isRetry,
-		Sequence: &w.seq.sent,
+		Sequence: &w.seq.sent, IsWill: !store.IsDelayedKey(w.client),
 	}, raw)
 }
 

@@ -1,6 +1,7 @@
 package systemlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -61,11 +62,15 @@ type Record struct {
 	Done func(error)
 	// Annotation becomes view.Entry.Annotation. It must be smaller than maxAnnotations.
 	Annotation []byte
+	// NeedsSendOK lets Done report store.ErrNotDurable. Other records succeed with any status.
+	NeedsSendOK bool
+
+	notDurable error // according to the status with which the record was stored
 }
 
 func (r *Record) finish(err error) {
 	if r.Done != nil {
-		r.Done(err)
+		r.Done(cmp.Or(err, r.notDurable))
 	}
 }
 
@@ -190,6 +195,7 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 			return
 		}
 		if err == nil {
+			w.checkStatus(batch, res.Status)
 			w.handleSuccess(batch, res.QueueOffset)
 		} else if outcome, _ := cluster.OutcomeOf(err); outcome == remoting.TooLarge {
 			w.handleTooLarge(batch, len(body))
@@ -197,6 +203,16 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 			w.handleFailure(batch, wait, err)
 		}
 	})
+}
+
+// checkStatus passes the status of a stored batch to the records that depend on it.
+func (w *Writer) checkStatus(batch []Record, status remoting.SendStatus) {
+	statusError := sync.OnceValue(func() error { return w.log.cluster.StatusError(w.q.Name, status) })
+	for i := range batch {
+		if batch[i].NeedsSendOK {
+			batch[i].notDurable = statusError()
+		}
+	}
 }
 
 // handleTooLarge repeats a batch in smaller messages, or refuses its only record. The broker is

@@ -21,7 +21,12 @@ type faults struct {
 // LoseSlave makes the broker store each message, and answer FLUSH_SLAVE_TIMEOUT after the given
 // time. It answers other requests in the meantime.
 func (b *FakeBroker) LoseSlave(slaveTimeout time.Duration) {
-	b.answerSends(&Reply{Append: true, Code: int32(remoting.FlushSlaveTimeout), Delay: slaveTimeout})
+	b.StoreWithStatus(remoting.FlushSlaveTimeout, slaveTimeout)
+}
+
+// StoreWithStatus is like LoseSlave, for any status.
+func (b *FakeBroker) StoreWithStatus(status remoting.SendStatus, delay time.Duration) {
+	b.answerSends(&Reply{Append: true, Code: int32(status), Delay: delay})
 }
 
 // FillDisk makes the broker refuse all messages. It can still be read.
@@ -70,7 +75,7 @@ func (b *FakeBroker) LoseTail(prefix string, n int, oldest time.Time) (lost int)
 	return lost
 }
 
-// Repair undoes LoseSlave and FillDisk.
+// Repair undoes LoseSlave, StoreWithStatus and FillDisk.
 func (b *FakeBroker) Repair() { b.answerSends(nil) }
 
 func (b *FakeBroker) answerSends(r *Reply) {
