@@ -240,10 +240,10 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 // deliverRecordsLocked sends or drops the records of a page in order, and moves the cursors past
 // them. It returns false if a record has to wait or the connection has ended.
 func (b *backlog) deliverRecordsLocked(recs []store.Record) bool {
-	// All topics get their final spelling first, because checkFirstReadLocked looks ahead.
+	// All records get their final topics first, because checkFirstReadLocked looks ahead.
 	for i := range recs {
-		if rec := &recs[i]; rec.Spelling != store.Exact {
-			*rec = *b.out.spellingLocked(rec, "")
+		if rec := &recs[i]; rec.Addresses != nil {
+			*rec = *b.out.addressLocked(rec)
 		}
 	}
 

@@ -81,6 +81,13 @@ func TestBacklogOfDeniedAndAllowedSubscriptions(t *testing.T) {
 	}
 }
 
+// withSlash returns the addresses of a message that names only the LMQ of a topic.
+func withSlash(name string) *store.Addresses {
+	as := new(store.Addresses)
+	as.Add([]byte(name+"/"), store.Slashed)
+	return as
+}
+
 // bothSpellings is a store whose messages are also meant for the filters that end in a slash.
 type bothSpellings struct{ store.Store }
 
@@ -89,7 +96,7 @@ func (s bothSpellings) Read(from store.Position, q *store.Query, limit int) ([]s
 	recs, next, missed, err := s.Store.Read(from, q, limit)
 	recs = slices.Clone(recs)
 	for i := range recs {
-		recs[i].Spelling = store.AlsoWithSlash
+		recs[i].Addresses = withSlash(recs[i].Topic)
 	}
 	return recs, next, missed, err
 }

@@ -99,7 +99,7 @@ func (in *consumerInbox) deliver(rec *store.Record, how *delivery, id uint16) {
 // Fill sets the content of d from a record, whose times refer to the store's clock.
 func (c *Consumer) Fill(d *Delivery, rec *store.Record) {
 	d.Record, d.Length, d.Unloaded, d.Deadline = *rec, len(rec.Payload), false, time.Time{}
-	d.content = d.Length + len(rec.Forward)
+	d.content, d.Addresses = d.Length+len(rec.Forward), nil // no budget counts the addresses
 	if c.opts.WantsStoredAt {
 		d.StoredAt = c.env.opts.Clock.ToWall(cmp.Or(rec.Order.Time, c.env.now())).UnixMilli()
 	}

@@ -91,7 +91,7 @@ func (c *Consumer) Load(d *Delivery) error {
 		c.repay(d)
 		return err
 	}
-	c.Fill(d, &rec)
+	c.Fill(d, rec.For(d.Topic, nil))
 	return nil
 }
 

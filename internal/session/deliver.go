@@ -64,8 +64,8 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 	if out.hasEnded() || (rec.Queued && !out.subs.queuing.takes(rec)) {
 		return
 	}
-	if rec.Spelling != store.Exact {
-		if other := out.spellingLocked(rec, ""); other != rec {
+	if rec.Addresses != nil {
+		if other := out.addressLocked(rec); other != rec {
 			rec, subs = other, out.subs.indexLocked(out.id).match(nil, other.Topic)
 		}
 	}
@@ -113,10 +113,6 @@ func (out *sender) denyLiveLocked(rec *store.Record, d *delivery) {
 		p.MoveTo(rec.Offset + 1) // or catch-up could find the message, and count it again
 	}
 	out.drop(rec, drop.Denied)
-}
-
-func (out *sender) spellingLocked(rec *store.Record, group string) *store.Record {
-	return out.subs.spellingLocked(rec, out.id, group, out.origin)
 }
 
 // merge applies the rule to rec and the subscriptions that match it.

@@ -113,7 +113,7 @@ func TestLiveMessageWithTwoSpellings(t *testing.T) {
 		route := s.lag()
 		b.appendToLog(&store.Message{Topic: "t/r1", Payload: []byte("x"), QoS: 1})
 		s.mu.Lock()
-		s.unrouted[0].Spelling = store.AlsoWithSlash
+		s.unrouted[0].Addresses = withSlash("t/r1")
 		s.mu.Unlock()
 		route()
 		sub.wantPublish("t/r1/", "x", 1)

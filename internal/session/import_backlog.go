@@ -149,7 +149,7 @@ func (b *importedBacklog) sendOwn() bool {
 		return false
 	}
 	if p := b.out.cursors.Find(b.Queue); p != nil && p.Next == b.From {
-		b.out.consumer().backlog.deliverMissedLocked(&b.page[0], readAllowed)
+		b.out.consumer().backlog.deliverMissedLocked(b.out.addressLocked(&b.page[0]), readAllowed)
 	}
 	b.page = b.page[1:]
 	b.advanceLocked()

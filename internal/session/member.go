@@ -71,7 +71,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string, 
 	if qos == 2 && holdQoS2 {
 		return share.Full, qos
 	}
-	return m.offerLocked(rec, s, group), qos
+	return m.offerLocked(rec.For(s.Filter, s.Only), s, group), qos
 }
 
 func (m *member) offerLocked(rec *store.Record, s *router.Subscription, group string) share.Answer {

@@ -121,6 +121,7 @@ func (p *Missed) Unacknowledged(ctx context.Context, entries []store.Inflight) i
 			}
 
 			rec, _, err := carrier.Get(p.store, in.At)
+			rec = *p.Address(&rec, in.Group)
 			if (err != nil || p.MayReceive(rec.Topic, in.Group)) && !yield(&rec, err) {
 				return
 			}

@@ -301,7 +301,7 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record, imported bool) publishResult {
 	// The subscriptions and permissions may have changed since the first delivery, or even during
 	// the read, so the current ones decide.
-	*rec = *r.out.spellingLocked(rec, e.Group)
+	*rec = *r.out.addressResendLocked(rec, e.Group)
 	read, why := r.out.checkAssignedLocked(rec, e.Group)
 	// If the message were split, its copies would displace those that are waiting.
 	if read == readPending || r.out.order.holdsCopiesLocked() || !r.out.holdPayloadLocked(rec, false) {

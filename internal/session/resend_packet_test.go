@@ -127,7 +127,7 @@ type resendSpellings struct{ store.Store }
 // Get implements store.Store.
 func (s resendSpellings) Get(at store.Position) (store.Record, error) {
 	rec, err := s.Store.Get(at)
-	rec.Topic, rec.Spelling = "t", store.AlsoWithSlash
+	rec.Topic, rec.Addresses = "t", withSlash("t")
 	return rec, err
 }
 

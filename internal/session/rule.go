@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
@@ -82,35 +81,6 @@ func (d *delivery) apply(
 		d.qos = d.forbiddenQoS
 	}
 	return result
-}
-
-// spellingLocked returns the spelling of rec that the session gets (see store.Spelling). That is
-// the copy with a slash only if the original would not be delivered, or with a lower QoS. group is
-// the shared subscription that the message came through, if any.
-func (set *subscriptionSet) spellingLocked(rec *store.Record, client, group string, origin uint64) *store.Record {
-	if rec.Spelling == store.Exact {
-		return rec
-	}
-	if group != "" {
-		_, filter, _, _ := topic.ParseShare(group) // already validated
-		return rec.SpelledFor(filter)
-	}
-	index := set.indexLocked(client)
-	if !index.hasSlash {
-		return rec
-	}
-
-	var room [4]*router.Subscription
-	var without, with delivery
-	resultWithout := without.apply(rec, index.match(room[:0], rec.Topic), set, origin, nil)
-	withSlash := rec.WithSlash()
-	subs := index.match(room[:0], withSlash.Topic)
-	subs = slices.DeleteFunc(subs, func(s *router.Subscription) bool { return !store.EndsInSlash(s.Filter) })
-	resultWith := with.apply(withSlash, subs, set, origin, nil)
-	if cmp.Or(cmp.Compare(resultWith, resultWithout), cmp.Compare(with.qos, without.qos)) > 0 {
-		return withSlash
-	}
-	return rec
 }
 
 // waitsInLog reports whether a session gets a QoS 1 or 2 message at the given position by catching

@@ -104,7 +104,7 @@ func (m *Manager) standingIfConnected(client string, rec *store.Record) (_ Stand
 	default:
 		next = p.Next
 	}
-	d, result := c.out.mergeMatchingLocked(c.out.spellingLocked(rec, ""))
+	d, result := c.out.mergeMatchingLocked(c.out.addressLocked(rec))
 	if rec.Offset < next || result != selected || !d.waitsInLog(rec, c.out.qos2.resumedLocked(), c.out.early.p) {
 		return NotDue, true
 	}

@@ -133,10 +133,10 @@ func (p *Stored) Query() *store.Query {
 	return &store.Query{Filters: p.subs.index.filters(p.subs.queuing), Match: p.subs.index.matches}
 }
 
-// Spelling returns the spelling of rec that the session gets; see store.Spelling. group is the
-// shared subscription that the message comes through, if any.
-func (p *Stored) Spelling(rec *store.Record, group string) *store.Record {
-	return p.subs.spellingLocked(rec, p.Client, group, p.origin)
+// Address returns rec with the topic on which the session gets it; see store.Addresses. group is
+// the shared subscription that the message comes through, if any.
+func (p *Stored) Address(rec *store.Record, group string) *store.Record {
+	return p.subs.addressLocked(rec, p.Client, group, p.origin, p.mayReadTopic)
 }
 
 // Unsent returns the QoS and the RETAIN flag with which the session gets rec. ok reports whether
@@ -145,7 +145,7 @@ func (p *Stored) Spelling(rec *store.Record, group string) *store.Record {
 func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
 	var room [4]*router.Subscription
 	var d delivery
-	rec = p.Spelling(rec, "")
+	rec = p.Address(rec, "")
 	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), &p.subs, p.origin, nil)
 	// A QoS 1 copy is recorded before the QoS 2 copies of its message, and does not stand for them.
 	isInFlight := p.inflight[rec.Position] >= max(d.qos, 1)
@@ -164,6 +164,10 @@ func (p *Stored) MayReceive(name, group string) bool {
 	if allowed, matched := p.subs.mayReadLocked(p.Client, name, group); matched {
 		return allowed
 	}
+	return p.mayReadTopic(name)
+}
+
+func (p *Stored) mayReadTopic(name string) bool {
 	return p.anyOf == nil || slices.ContainsFunc(p.anyOf, func(may *acl.Permissions) bool { return may.MayRead(name).Allowed })
 }
 

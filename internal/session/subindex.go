@@ -5,7 +5,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // subIndex finds the non-shared subscriptions of one session that match a topic. It is replaced
@@ -17,8 +16,7 @@ type subIndex struct {
 	shared []*router.Subscription            // the match method ignores these
 	client string                            // the client ID
 
-	hasSlash bool  // one of the filters in few ends in a slash; see store.Spelling
-	removed  int64 // the subscriptionSize of its entries that have ended; link.mu guards it
+	removed int64 // the subscriptionSize of its entries that have ended; link.mu guards it
 }
 
 func newSubIndex(client string, subs []*subscription) *subIndex {
@@ -30,7 +28,6 @@ func newSubIndex(client string, subs []*subscription) *subIndex {
 			x.p2p = &s.Subscription
 		case s.share == "":
 			x.few = append(x.few, &s.Subscription)
-			x.hasSlash = x.hasSlash || store.EndsInSlash(s.Filter)
 		default:
 			x.shared = append(x.shared, &s.Subscription)
 		}

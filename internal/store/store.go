@@ -177,7 +177,6 @@ type Record struct {
 	QoS      byte
 	Retain   bool
 	Will     bool // see Message.IsClientWill; only for operators, because MQTT has no such flag
-	Spelling Spelling
 	// Queued means that the message waits for persistent readers even if they get it at QoS 0; see
 	// QueuedTopics. For HasEarlyCopy, see IsEarly.
 	Queued, HasEarlyCopy bool
@@ -197,6 +196,8 @@ type Record struct {
 	// ShownAs, if not nil, replaces Topic in the packets for clients. Only a RocketMQ application
 	// can set it.
 	ShownAs *string
+	// Addresses is nil unless the record has other topics besides Topic.
+	Addresses *Addresses
 }
 
 // PublishedAt returns the position of r. For a QoS 0 message that had to wait and has no offset, it

@@ -92,7 +92,7 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 	oldest := ""
 	if t.InFlight {
 		if rec, _, err := carrier.Get(e.a.opts.Store, t.At); err == nil {
-			oldest = rec.Topic
+			oldest = rec.For(e.topic, nil).Topic
 		}
 	}
 	if e.topic == "" && oldest != "" {

@@ -220,5 +220,5 @@ func (a *Admin) loggedRecord(name string, at store.Position) (rec store.Record, 
 	if err != nil && !errors.Is(err, store.ErrExpired) && !errors.Is(err, store.ErrCorrupt) {
 		return rec, false, storeError(err)
 	}
-	return rec, err == nil, nil
+	return *rec.For(name, nil), err == nil, nil
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,7 +19,7 @@ import (
 type exporter struct {
 	Options
 	ctx   context.Context
-	w     *exportfile.Writer[store.Position]
+	w     *exportfile.Writer[messageKey]
 	clock clock
 }
 
@@ -111,17 +113,20 @@ func (e *exporter) writeSession(s *store.Session) error {
 	return e.writeBacklog(e.Stored(s))
 }
 
+// messageKey identifies a message in the file, which has one for each of the store.Addresses of a
+// record.
+type messageKey struct {
+	at        store.Position
+	topicHash uint64
+}
+
 // writePending writes a delivery of rec, unless the message has expired.
 func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
 	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
 	if e.clock.hasPassed(e.clock.toFile(rec.Expires)) && (p.QoS != 2 || p.PacketID == 0) {
 		return nil
 	}
-	// The two spellings of a record (see store.Spelling) are different messages in the file.
-	key := rec.Position
-	if store.EndsInSlash(rec.Topic) {
-		key.Offset = -1 - key.Offset
-	}
+	key := messageKey{rec.Position, xxhash.Sum64String(rec.Topic)}
 	return e.w.WritePending(p, key, func() (exportfile.Content, error) { return e.contentOf(rec) })
 }
 

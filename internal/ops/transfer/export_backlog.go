@@ -40,7 +40,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 	}
 	return e.run(&s, func(rec *store.Record) error {
 		if qos, retain, ok := r.Unsent(rec); ok {
-			return e.writePending(exportfile.Pending{QoS: qos, Retain: retain}, r.Spelling(rec, ""))
+			return e.writePending(exportfile.Pending{QoS: qos, Retain: retain}, r.Address(rec, ""))
 		}
 		return nil
 	})
@@ -68,7 +68,7 @@ func (e *exporter) writeInflight(r *session.Stored) error {
 // writeResend writes a message that is in flight, unless it is deleted or no longer permitted.
 func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfile.Pending) (written bool, err error) {
 	rec, imported, err := carrier.Get(e.Store, in.At)
-	rec = *r.Spelling(&rec, in.Group)
+	rec = *r.Address(&rec, in.Group)
 	if err == nil && r.MayReceive(rec.Topic, in.Group) {
 		_, retain, _ := r.Unsent(&rec)
 		// A group's message was imported with the flag that it was published with.

@@ -68,7 +68,7 @@ func (e *exporter) writeGroup(g *store.Group) error {
 		handled[at] = true
 		rec, _, err := carrier.Get(e.Store, at)
 		if err == nil {
-			err = write(&rec)
+			err = write(rec.For(filter, nil))
 		}
 		if err := e.leaveOutIfDeleted(g.Filter, err); err != nil {
 			return err

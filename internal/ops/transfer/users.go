@@ -11,7 +11,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Errors of an import that has changed nothing. ErrUsersRefused also wraps the error of the list.
@@ -42,9 +41,9 @@ func (e *exporter) begin(w io.Writer, header exportfile.Header) error {
 	return nil
 }
 
-func (e *exporter) newWriter(w io.Writer, header exportfile.Header) *exportfile.Writer[store.Position] {
+func (e *exporter) newWriter(w io.Writer, header exportfile.Header) *exportfile.Writer[messageKey] {
 	const idSize = 32 // bytes in the Writer's map
-	out := exportfile.NewWriter[store.Position](w, header)
+	out := exportfile.NewWriter[messageKey](w, header)
 	out.MaxIDs = min(int(e.batchBytes()/idSize), out.MaxIDs)
 	return out
 }

@@ -8,7 +8,7 @@ import "sync/atomic"
 // empty.
 type list struct {
 	state       atomic.Pointer[slots]
-	endsInSlash bool // of the filter; see store.Spelling
+	endsInSlash bool // of the filter; see store.Slashed
 }
 
 type slots struct {

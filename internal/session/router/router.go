@@ -100,8 +100,8 @@ func (r *Router) Deliver(batch []store.Record) {
 	r.noteEarly(batch)
 	unmatched, start := int64(0), 0
 	for i := range batch {
-		if batch[i].Spelling != store.Exact {
-			unmatched += r.deliverRuns(sc, batch[start:i]) + r.deliverBothSpellings(sc, batch[i:i+1])
+		if batch[i].Addresses != nil {
+			unmatched += r.deliverRuns(sc, batch[start:i]) + r.deliverToAddresses(sc, &batch[i])
 			start = i + 1
 		}
 	}

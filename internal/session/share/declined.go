@@ -83,6 +83,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 	}
 	m := &declinedMessage{why: why, lineup: lineup, rec: store.Record{
 		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Queued: rec.Queued, Origin: rec.Origin, Expires: rec.Expires,
+		Addresses: rec.Addresses,
 	}}
 	if g.groups.clustered {
 		m.barrier, g.exchange.news = g.part.reports+1, true
@@ -91,7 +92,7 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 		}
 	}
 	d.list = append(d.list, m)
-	d.bytes += len(rec.Topic)
+	d.bytes += len(rec.Topic) + rec.Addresses.Size()
 	if rec.MayWait() {
 		g.outstanding[rec.Position] = struct{}{}
 	}
@@ -193,7 +194,7 @@ func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool
 		if !m.rec.MayWait() {
 			return false
 		}
-		reader := readerOf(m.rec.Topic)
+		reader := readerOf(m.rec.For(g.sub.Filter, func(name string) bool { return readerOf(name) != "" }).Topic)
 		awaited = cmp.Or(awaited, reader)
 		return reader != ""
 	})
@@ -242,7 +243,7 @@ func (g *Group) removeSettledLocked() {
 	d := &g.declined
 	d.list = slices.DeleteFunc(d.list, func(m *declinedMessage) bool {
 		if m.settled {
-			d.bytes -= len(m.rec.Topic)
+			d.bytes -= len(m.rec.Topic) + m.rec.Addresses.Size()
 		}
 		return m.settled
 	})

@@ -102,7 +102,7 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 // get reads one of the group's messages again, with the topic under which it was dispatched.
 func (g *Group) get(at store.Position) (store.Record, error) {
 	rec, err := g.opts.Store.Get(at)
-	return *rec.SpelledFor(g.sub.Filter), err
+	return *rec.For(g.sub.Filter, nil), err
 }
 
 // Resume schedules the group if it is waiting. A member calls it when it has room again.

@@ -11,11 +11,13 @@ type Record struct {
 	Offset int64
 	// Topic is empty for a record that no reader should find. The index keeps no reference to it.
 	Topic string
+	// Addresses lists all topics of a record that has several, starting with Topic.
+	Addresses *store.Addresses
 	// Sum distinguishes this record from a different one at the same offset. See Index.Verify.
 	Sum uint64
 }
 
-// addChunk is the maximum number of records that are added without releasing the lock.
+// addChunk is the approximate number of topics that are added without releasing the lock.
 const addChunk = 256
 
 // Add indexes the offset range r of queue q. The records must include all messages in r, in order,
@@ -36,8 +38,9 @@ func (x *Index) add(q store.Queue, r Range, records []Record, wait bool) {
 		part := x.covered.gap(q, r.From)
 		part.To = min(part.To, r.To)
 		records = records[countBelow(records, part.From):]
-		if len(records) > addChunk {
-			part.To = min(part.To, records[addChunk].Offset)
+		chunk, topics := measureChunk(records)
+		if chunk < len(records) {
+			part.To = min(part.To, records[chunk].Offset)
 		}
 		if n := countBelow(records, part.To); n > 0 && part.To-part.From > maxSpan {
 			// Offsets jump when a queue is truncated. The jump becomes a span without postings.
@@ -48,7 +51,20 @@ func (x *Index) add(q store.Queue, r Range, records []Record, wait bool) {
 		}
 		x.mu.Unlock()
 		r.From = part.To
+
+		// A few thousand records always fit, but not with a thousand topics each.
+		if topics > chunk && !x.makeRoom(wait) {
+			return
+		}
 	}
+}
+
+// measureChunk returns the number of records that make up the next chunk, and that of their topics.
+func measureChunk(records []Record) (n, topics int) {
+	for ; n < len(records) && topics < addChunk; n++ {
+		topics += max(records[n].Addresses.Len(), 1)
+	}
+	return n, topics
 }
 
 func countBelow(records []Record, offset int64) int {
@@ -93,7 +109,22 @@ func (x *Index) addLocked(q store.Queue, r Range, records []Record) {
 	}
 
 	for len(records) > 0 {
-		records = x.addBatchLocked(s, records)
+		if rec := &records[0]; rec.Addresses.Len() > 1 {
+			x.addAddressesLocked(s, rec)
+			records = records[1:]
+		} else {
+			records = x.addBatchLocked(s, records)
+		}
+	}
+}
+
+// addAddressesLocked lists a record under the terms of all its topics. A filter can then find it
+// through the terms of different topics, which only causes an unnecessary read.
+func (x *Index) addAddressesLocked(s *span, rec *Record) {
+	for a := range rec.Addresses.All() {
+		if a.Kind != store.Slashed {
+			x.addBatchLocked(s, []Record{{Offset: rec.Offset, Topic: a.Topic}})
+		}
 	}
 }
 
@@ -104,7 +135,7 @@ func (x *Index) addBatchLocked(s *span, records []Record) (rest []Record) {
 	var terms [16]topicTerms
 	var offsets [len(terms)]posting
 	n, previous := 0, ""
-	for ; len(records) > 0 && n < len(terms); records = records[1:] {
+	for ; len(records) > 0 && n < len(terms) && records[0].Addresses.Len() <= 1; records = records[1:] {
 		switch rec, offset := &records[0], uint32(records[0].Offset-s.From); {
 		case rec.Topic == "":
 		// Consecutive messages of one topic share a posting, and the topic is hashed only once.

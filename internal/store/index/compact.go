@@ -64,7 +64,7 @@ func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (r
 }
 
 func (x *Index) createRun(id runID, level uint64, inputs []*input) (_ *run, err error) {
-	r := &run{id: id, footer: footer{hasher: x.hasher, nonce: rand.Uint64(), level: level}}
+	r := &run{id: id, footer: footer{hasher: x.hasher, nonce: rand.Uint64(), level: level, hasAddresses: x.opts.HasAddresses}}
 	r.spans = joinSpans(r, inputs)
 	r.file, err = x.opts.FS.OpenReadWrite(x.path(id), "rocketmqtt-index")
 	if err != nil {

@@ -88,7 +88,7 @@ func (x *Index) lockPlan(query *store.Query) (*plan, *sync.Mutex) {
 	}
 	filters := slices.Clip(query.Filters)
 	for _, filter := range query.Filters {
-		if x.opts.HasSpellings && store.EndsInSlash(filter) {
+		if x.opts.HasAddresses && store.EndsInSlash(filter) {
 			filters = append(filters, filter[:len(filter)-1])
 		}
 	}

@@ -30,9 +30,9 @@ type Options struct {
 	// MemtableBytes is the approximate memory limit of a memtable, of which there are two. 0 means
 	// the maximum, 10 MiB.
 	MemtableBytes int64
-	// HasSpellings makes a filter that ends in a slash also find the topics without that slash. See
-	// store.Spelling.
-	HasSpellings bool
+	// HasAddresses must be set if records can have Addresses. A filter that ends in a slash then
+	// also finds the topics without that slash, so that store.Slashed topics need no postings.
+	HasAddresses bool
 
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
 	// call Expire if that part has expired. Calls for the same queue never overlap.
@@ -150,7 +150,8 @@ func (x *Index) loadRun(id runID) bool {
 		r.size = info.Size()
 		err = r.readFooter()
 	}
-	if err != nil || (len(x.runs) > 0 && r.hasher != x.hasher) || slices.ContainsFunc(r.spans, x.covered.overlaps) {
+	isCompatible := r.hasAddresses == x.opts.HasAddresses && (len(x.runs) == 0 || r.hasher == x.hasher)
+	if err != nil || !isCompatible || slices.ContainsFunc(r.spans, x.covered.overlaps) {
 		_ = file.Close() // nothing was written to the file
 		return false
 	}

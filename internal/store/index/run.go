@@ -34,6 +34,9 @@ import (
 // number of the bucket or the position of the block. Data in the wrong place therefore fails them.
 const (
 	runVersion = 1
+	// addressesVersion replaces runVersion in an index with Options.HasAddresses. The runs of
+	// rocketmqtt 0.8 list only the first topic of each record, and must not be used there.
+	addressesVersion = 2
 
 	directoryEntry = 8
 	listsPerBucket = 8
@@ -73,6 +76,8 @@ func parseRunID(name string) (id runID, ok bool) {
 }
 
 type footer struct {
+	hasAddresses bool // see Options.HasAddresses
+
 	hasher  hasher
 	nonce   uint64
 	level   uint64 // 0 for a flushed memtable; a merge adds 1
@@ -103,7 +108,11 @@ func (f *footer) encode() []byte {
 			b = binary.AppendUvarint(b, v)
 		}
 	}
-	put(runVersion, uint64(f.hasher), f.nonce, f.level, f.lists, f.buckets)
+	version := uint64(runVersion)
+	if f.hasAddresses {
+		version = addressesVersion
+	}
+	put(version, uint64(f.hasher), f.nonce, f.level, f.lists, f.buckets)
 	for _, s := range f.spans {
 		put(uint64(s.queue), uint64(s.From), uint64(s.To), uint64(s.witness.offset+1), s.witness.sum)
 	}
@@ -125,10 +134,12 @@ func (r *run) readFooter() error {
 		return err
 	}
 	d := decoder{b: b}
-	if crc32.Checksum(b, castagnoli) != sum || d.uvarint() != runVersion {
+	version := d.uvarint()
+	if crc32.Checksum(b, castagnoli) != sum || (version != runVersion && version != addressesVersion) {
 		return errDamaged
 	}
 	r.footer = footer{hasher: hasher(d.uvarint()), nonce: d.uvarint(), level: d.uvarint(), lists: d.uvarint(), buckets: d.uvarint()}
+	r.hasAddresses = version == addressesVersion
 	for len(d.b) > 0 {
 		s := &span{run: r, number: uint32(len(r.spans)), queue: store.Queue(d.uvarint())}
 		s.Range = Range{int64(d.uvarint()), int64(d.uvarint())}

@@ -57,7 +57,7 @@ type Decoder struct {
 	// decoded values of the current message; never reallocated while they are in use
 	arena  []byte
 	wire   []byte // encoded MQTT 5 properties of the current message
-	joined []byte // see readApsaraTopic
+	joined []byte // a topic that is assembled from several parts
 }
 
 // NewDecoder returns a Decoder.
@@ -107,8 +107,11 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	}
 	s := Decoded{Key: f.key, FromNode: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
 	s.Record = store.Record{
-		Topic: name, Spelling: f.spelling, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
+		Topic: name, ShownAs: shownAs, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
 		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties), Publisher: d.readPublisher(&f),
+	}
+	if shownAs == nil {
+		s.Record.Addresses = d.readAddresses(&f, name, d.firstLevelOf(m))
 	}
 	if string(f.retain) == "2" {
 		s.Record.Retain, s.Record.NotRetained = true, true
@@ -121,13 +124,22 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	return s, nil
 }
 
-// TopicOf returns the MQTT topic of a message, or "" if it has none.
-func (d *Decoder) TopicOf(m *message.Message) string {
+// Matches reports whether filter matches one of the MQTT topics of a message.
+func (d *Decoder) Matches(filter string, m *message.Message) bool {
 	d.arena = slices.Grow(d.arena[:0], len(m.Properties))
 	var f fields
 	f.readAll(m.Properties)
 	name, _, _ := d.readTopic(&f, m)
-	return name
+	if as := d.readAddresses(&f, name, d.firstLevelOf(m)); as != nil {
+		_, found := as.Find(filter, nil)
+		return found
+	}
+	return topic.Match(filter, name)
+}
+
+// firstLevelOf returns the RocketMQ topic of a message, without its namespace.
+func (d *Decoder) firstLevelOf(m *message.Message) []byte {
+	return bytes.TrimPrefix(m.Topic, []byte(d.TopicPrefix))
 }
 
 // fields holds the values of the properties that this package understands, as slices of the
@@ -141,7 +153,7 @@ type fields struct {
 	client, client64, userName, userName64               []byte
 	secondTopic, realTopic, apsaraQoS                    []byte
 
-	spelling store.Spelling // set by namedTopic
+	lastLMQ []byte // set by namedTopic if it takes the topic from this LMQ
 }
 
 // readAll fills f from encoded properties. If a name appears twice, the last value wins, as in
@@ -266,9 +278,9 @@ func (f *fields) origin() uint64 {
 // a valid MQTT topic name, which only an application can cause, readTopic falls back to ApsaraMQ's
 // properties, and then to the name of the RocketMQ topic.
 func (d *Decoder) readTopic(f *fields, m *message.Message) (_ string, shownAs *string, _ error) {
-	name := d.namedTopic(f)
+	name := d.namedTopic(f, d.firstLevelOf(m))
 	if !validTopic(name) {
-		name, shownAs = d.readApsaraTopic(f, bytes.TrimPrefix(m.Topic, []byte(d.TopicPrefix)))
+		name, shownAs = d.readApsaraTopic(f, d.firstLevelOf(m))
 	}
 	if !validTopic(name) {
 		return "", nil, topicError(m, name, errNoTopic)
@@ -290,7 +302,7 @@ func topicError(m *message.Message, name []byte, cause error) error {
 // namedTopic returns the MQTT topic given by the message's properties. As in the Java proxy
 // (PushAction), mqttRealTopic takes precedence over originMqttTopic, which takes precedence over
 // the LMQ names.
-func (d *Decoder) namedTopic(f *fields) []byte {
+func (d *Decoder) namedTopic(f *fields, first []byte) []byte {
 	if f.appTopic != nil {
 		return f.appTopic
 	}
@@ -304,11 +316,7 @@ func (d *Decoder) namedTopic(f *fields) []byte {
 		}
 	}
 	if f.topic == nil {
-		name, spelling := topicFromLMQs(f.dispatch, d.copyValue)
-		if validTopic(name) {
-			f.spelling = spelling
-		}
-		return name
+		return d.topicFromLMQs(f, first)
 	}
 	return f.topic
 }

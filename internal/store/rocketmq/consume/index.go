@@ -34,7 +34,7 @@ func (s *Source) OpenIndex(dir string) {
 	x, err := index.Open(index.Options{
 		FS: vfs.Default, Dir: dir, Logger: s.cluster.Log, Stats: &s.stats.Index,
 		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, MemtableBytes: s.opts.IndexMemoryBytes, Fill: s.fill,
-		HasSpellings: true,
+		HasAddresses: true,
 	})
 	if err != nil {
 		s.opts.Logger.Error("failed to open the topic index; continuing without it", "err", err,
@@ -160,10 +160,10 @@ func (s *Source) fill(key store.Queue, gap index.Range) error {
 			return false, err
 		}
 		if !duplicate {
-			rec.Topic = m.Record.Topic
+			rec.Topic, rec.Addresses = m.Record.Topic, m.Record.Addresses
 		}
 		records = append(records, rec)
-		bytes += len(m.Record.Payload)
+		bytes += len(m.Record.Payload) + m.Record.Addresses.Size()
 		return bytes < fillBytes, nil
 	})
 	switch {

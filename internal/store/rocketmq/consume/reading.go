@@ -187,7 +187,7 @@ func (r *reading) readRecent(part index.Range) (next int64, ok bool) {
 
 func (r *reading) take(rec *store.Record) {
 	r.recs = append(r.recs, *rec)
-	r.left -= len(rec.Payload) + len(rec.Topic)
+	r.left -= len(rec.Payload) + len(rec.Topic) + rec.Addresses.Size()
 }
 
 // startFetches starts the first fetch, plus as many others as the result is likely to have room

@@ -290,7 +290,8 @@ func (f *tailer) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		last, end = *m, m.QueueOffset+1
 		rec, ok, err := f.readRecord(ctx, m)
 		f.indexed = append(f.indexed, index.Record{
-			Offset: f.q.Offsets.Logical(m.QueueOffset), Topic: rec.Topic, Sum: messageSum(m.PhysicalOffset, m.StoreTimestamp),
+			Offset: f.q.Offsets.Logical(m.QueueOffset), Topic: rec.Topic, Addresses: rec.Addresses,
+			Sum: messageSum(m.PhysicalOffset, m.StoreTimestamp),
 		})
 		if ok {
 			recs = append(recs, rec)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
@@ -281,7 +280,7 @@ func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef
 	defer p.source.PutDecoder(d)
 	first := to
 	err := p.eachEntry(ctx, l, from, to, func(at int64, m *message.Message) error {
-		if !topic.Match(filter, d.TopicOf(m)) {
+		if !d.Matches(filter, m) {
 			first = at
 			return cluster.ErrStop
 		}
