@@ -58,7 +58,7 @@ func (l *loader) completeMemory() {
 
 // derivePacketLimit sets the default of maxPacketSizeInByte.
 func (l *loader) derivePacketLimit(b *memory.Budget) {
-	const least, propertyRoom = 1 << 20, 64 << 10
+	const least = 1 << 20
 	c := l.config
 	limit, reason := b.DefaultPacket, "a share of memoryLimit"
 	lower := func(to int64, why string) {
@@ -68,7 +68,7 @@ func (l *loader) derivePacketLimit(b *memory.Budget) {
 	}
 	if c.Store.Type == StoreRocketMQ {
 		limit = b.ClusterPacket
-		lower(defaultMaxMessageSize-propertyRoom, "the most that RocketMQ accepts")
+		lower(maxRocketMQPayload, "the most that RocketMQ accepts")
 	} else if !c.Store.Persistence {
 		lower(c.Store.MaxMemoryBytes/4, "a quarter of maxMemoryStoreBytes")
 	}

@@ -364,10 +364,10 @@ func clusterKeys() []Key {
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
 			"Set to true to let an upgrade continue although some sessions cannot be recovered. The node otherwise names those "+
 				"sessions and exits. The changelog says which upgrade can need it."),
-		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
-			"Decides what happens when a broker stores a message with less durability than it is configured for "+
+		key(ServiceConf, "requireSendOk", "true", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
+			"Refuse a publish that a broker has stored less durably than it is configured to "+
 				"(FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). "+
-				"If true, the publish is rejected so that the client can retry. If false, it is acknowledged and counted in the metrics."),
+				"If false, the publish is acknowledged, and can be lost with that broker."),
 		key(ServiceConf, "maxPendingBytes", "", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
 			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait. "+
 				"Default: about 4% of memoryLimit, at most 64MB."),

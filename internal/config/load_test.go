@@ -78,7 +78,7 @@ func TestDefaults(t *testing.T) {
 			DiskReserve: Auto, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, Persistence: true, MaxMemoryBytes: 256 << 20,
 		},
 		RocketMQ: RocketMQ{
-			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second,
+			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second, RequireSendOK: true,
 			MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
 		},
 		Cluster: Cluster{
@@ -344,7 +344,7 @@ func TestWarnings(t *testing.T) {
 		{
 			"packet size above the brokers' limit",
 			Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")},
-			"unless their maxMessageSize is raised",
+			"larger than 4128768 bytes are refused, whatever the brokers' maxMessageSize is",
 		},
 		{"space in secret", Options{Set: []string{"username=u", "secretKey=k "}}, "secretKey has leading or trailing whitespace"},
 	}

@@ -32,8 +32,9 @@ func (l *loader) completeRocketMQ(confDir string) {
 		l.fail("%s: set NAMESRV_ADDR to the addresses of the RocketMQ name servers", l.withSource("store"))
 	}
 	if c.Connections.MaxPacket > defaultMaxMessageSize {
-		l.warn("%s=%d: RocketMQ brokers reject messages larger than 4 MiB, including properties, unless their maxMessageSize is raised",
-			l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket)
+		l.warn("%s=%d: on RocketMQ, payloads larger than %d bytes are refused, whatever the brokers' maxMessageSize is: "+
+			"send larger files in chunks (docs/rocketmq/storage.md#message-size)",
+			l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket, maxRocketMQPayload)
 	}
 	l.checkRocketMQCredentials()
 	if minimum := minHeartbeats * c.Cluster.HeartbeatInterval; c.Cluster.NodeTimeout < minimum {
@@ -48,6 +49,9 @@ const minHeartbeats = 4
 
 // defaultMaxMessageSize is the default of RocketMQ's maxMessageSize, in bytes.
 const defaultMaxMessageSize = 4 << 20
+
+// maxRocketMQPayload is the node's own limit, which leaves room for the properties of a message.
+const maxRocketMQPayload = defaultMaxMessageSize - 64<<10
 
 func (l *loader) checkRocketMQCredentials() {
 	c := l.config

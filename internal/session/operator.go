@@ -145,7 +145,7 @@ func (m *Manager) publishUnchecked(msg *store.Message, canRefuse bool) (store.Po
 		}
 	}
 	at, err := m.appendAt(msg, delay)
-	// A bridge's own message needs no acknowledgment, and the bridge would repeat it after an error.
+	// A bridge's own message needs no acknowledgment, and would be repeated after an error.
 	if !canRefuse && errors.Is(err, store.ErrNotDurable) {
 		err = nil
 	}

@@ -50,10 +50,10 @@ services:
   broker:
     image: apache/rocketmq:5.5.1
     restart: unless-stopped
-    command: sh mqbroker -n "namesrv-1:9876;namesrv-2:9876"
+    command: sh mqbroker -c /etc/broker.conf -n "namesrv-1:9876;namesrv-2:9876"
     # A broker is named after its host, and sessions are assigned to brokers by name.
     hostname: broker-a
-    volumes: ["broker:/home/rocketmq/store"]
+    volumes: ["broker:/home/rocketmq/store", "./broker.conf:/etc/broker.conf:ro"]
     depends_on:
       broker-volume: {condition: service_completed_successfully}
   # A new volume belongs to root, but the broker runs as UID 3000.

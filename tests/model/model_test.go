@@ -130,7 +130,7 @@ func shortScripts() (paths []string) {
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
 		programs-standalone programs-storm purge queue-limit-disk queued-qos0-edits queued-qos0-slow-disk
 		repair-keeps-intact-messages
-		replay-across-hole restore-releases-packet-ids rewind-standalone subscribe-during-outage
+		replay-across-hole restore-releases-packet-ids rewind-standalone send-not-ok subscribe-during-outage
 		topic-only-on-retired-broker unlisted-topic-keeps-backlog users-standalone
 		webhook-crash-standalone`) {
 		paths = append(paths, filepath.Join("testdata", name+".txt"))

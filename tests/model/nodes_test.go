@@ -17,6 +17,7 @@ type membership struct {
 	incarnations []*incarnation
 	rosters      []roster
 	sightings    []sighting
+	atRisk       []risk
 
 	brokerFaults  spans // a RocketMQ broker was slow, full, or unreachable for one node
 	channelFaults spans // the nodes' topic was slow or forbidden, or may still have seemed so

@@ -67,6 +67,7 @@ func check(h *history, excluded exclusions) []finding {
 		o.checkLostBacklogs(site)
 		o.checkPublishers(site)
 		o.checkNodes(site)
+		o.checkRisks(site)
 	}
 	for _, p := range o.programs {
 		o.checkProgram(p)

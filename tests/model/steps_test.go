@@ -50,6 +50,7 @@ import (
 //	break-rocketmq channel [for=SECONDS]  store the frames between the nodes that late
 //	break-rocketmq channel denied         withdraw the rights to their topic
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
+//	break-slave disk|absent               with FLUSH_DISK_TIMEOUT, or SLAVE_NOT_AVAILABLE at once
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node
 //	break-clock days=N [avoided]          put the clock of one node that far from the true time

@@ -33,7 +33,9 @@ func TestLostSlaveAndPromotion(t *testing.T) {
 	}
 
 	testutil.Must(t, slave.Pause())
-	testutil.Must(t, publisher.Publish("promoted/0", "message 0", 2))
+	if publisher.Publish("promoted/0", "message 0", 2) == nil {
+		t.Error("a message that the slave lacks was acknowledged")
+	}
 	if stored := countMessages(t, c, 0, "promoted"); stored != topics || metric(t, n, "rocketmq_less_safe_messages_total") == 0 {
 		t.Errorf("without its slave, the master has stored %d messages, want %d:\n%s", stored, topics, n.Log())
 	}

@@ -88,8 +88,8 @@ func TestTopicsLeaveALessDurableBroker(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		testutil.Must(t, publish("moved"))
-		problems := s.opts.Problems.Public()
-		if failed := s.stats.BrokersFailed.Load(); failed != 1 || len(problems) != 1 || problems[0].Name != health.RocketMQLessDurable.Name {
+		problems, failed := s.opts.Problems.Public(), s.stats.BrokersFailed.Load()
+		if failed != 1 || len(problems) != 1 || problems[0].Name != health.RocketMQLessDurable.Name {
 			t.Errorf("there were %d failovers, and the problems are %q", failed, health.Lines(problems))
 		}
 
@@ -310,6 +310,7 @@ func TestStatusOfALostBrokerIsForgotten(t *testing.T) {
 		f.Brokers[1].LoseSlave(time.Second)
 		expectNotDurable(t, publishAndWait(t, s, topicOn(t, s, "broker-b", 0)).Err)
 		f.Brokers[1].Server.Stop()
-		testutil.Eventually(t, "retries search the queue again", func() bool { return s.cluster.BrokerNamed("broker-b").CheckDurable() == nil })
+		lost := s.cluster.BrokerNamed("broker-b")
+		testutil.Eventually(t, "retries search the queue again", func() bool { return lost.CheckDurable() == nil })
 	})
 }

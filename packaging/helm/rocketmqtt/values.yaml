@@ -20,6 +20,8 @@ replicas: 1
 #
 #   {maxConn: 50000, NAMESRV_ADDR: "namesrv:9876"}
 #
+# Run that RocketMQ with flushDiskType=SYNC_FLUSH, or a power loss can lose acknowledged messages.
+#
 # You must configure who may connect. Set username here and the secret key under secrets, or set
 # passwordSecret, or set login: users here to manage the devices through the API. To admit everyone,
 # set allowAnonymous: true.

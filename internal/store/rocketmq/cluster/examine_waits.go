@@ -30,7 +30,7 @@ func examineWaits(name string, conf map[string]string) []Finding {
 	return []Finding{{
 		Key: "slave-timeout " + name, Level: LevelWarning,
 		Text: fmt.Sprintf("broker %s has %s=%d: each write can take %v while a slave is lost", name, key, ms, wait),
-		Hint: "set " + key + "=500; a slower write is acknowledged without being replicated, unless requireSendOk=true",
+		Hint: "set " + key + "=500; a publish that takes longer to replicate is then refused",
 	}}
 }
 

@@ -50,7 +50,7 @@ func (c *Cluster) noteStatus(b *Broker, status remoting.SendStatus) {
 	b.update(func(j *judge, now time.Time) { isOverdue = j.noteStatus(status, now) })
 	if isOverdue {
 		c.Tasks.Go(func() {
-			// A node whose last broker has failed over is unready, which would lock out subscribers.
+			// A node whose last broker has failed over is unready, which locks out subscribers.
 			if b.MayWrite() && slices.ContainsFunc(c.Masters(), (*Broker).isDurable) {
 				c.opts.FailOver(b)
 			}

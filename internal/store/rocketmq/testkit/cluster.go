@@ -86,6 +86,7 @@ type Sent struct {
 	At                         int64 // store time in Unix milliseconds
 	Born                       int64 // send time, by the clock of the sender
 	Physical                   int64 // offset in the commit log; 0 stands for At
+	Code                       int32 // of the response, if the message was stored
 }
 
 // StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
@@ -297,7 +298,10 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 	rep = *cmp.Or(b.faults.everySend, &rep)
 	offset := len(b.Log[key])
 	if rep.Append {
-		b.Log[key] = append(b.Log[key], batch...)
+		for _, m := range batch {
+			m.Code = rep.Code
+			b.Log[key] = append(b.Log[key], m)
+		}
 	}
 	b.Mu.Unlock()
 	stored := map[string]string{"msgId": "x", "queueId": r.Fields["e"], "queueOffset": strconv.Itoa(offset)}
