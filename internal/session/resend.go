@@ -27,6 +27,8 @@ type resendState struct {
 	deferred []inflight.Entry // resends that wait for an unavailable queue
 	retrying bool             // the timer of retryLaterLocked is running
 	err      error            // why it was last started; nil once the session has caught up
+
+	prefetched int // how many resends of the last batch are still unread; see nextToPrefetch
 }
 
 // resumeLocked puts the in-flight messages of a stored session into the window, and queues them.
@@ -234,6 +236,9 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 	}
 
 	rec, imported, err := carrier.Get(r.out.env.opts.Store, e.At)
+	if err == nil {
+		r.prefetchAfter(&rec)
+	}
 	switch r.finishRead(e, &rec, imported, err) {
 	case publishHandled:
 	case publishWaits:

@@ -67,6 +67,11 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 	return nil, next, missed, nil
 }
 
+var _ store.Prefetcher = (*Store)(nil)
+
+// Prefetch starts to read the record at the given position; see store.Prefetcher.
+func (s *Store) Prefetch(at store.Position) { s.source.Prefetch(at) }
+
 // Get returns the record at the given position; see store.Store. A retained message remains
 // available after the brokers have deleted it.
 func (s *Store) Get(at store.Position) (rec store.Record, err error) {

@@ -117,6 +117,22 @@ func (t *tail) tailer(q *cluster.Queue) *tailer {
 	return f.tailers[q.Key]
 }
 
+// Prefetch starts the pull that Get would need; see store.Prefetcher.
+func (s *Source) Prefetch(at store.Position) {
+	known := s.cluster.FindQueue(at.Queue)
+	if known == nil || !s.isReadable(known.Name.Topic) {
+		return
+	}
+	if tl := s.tail.tailer(known); tl != nil {
+		if _, ok := tl.recent.get(at.Offset); ok {
+			return
+		}
+	}
+	// If the offset is not mapped yet, Get looks for another broker offset and ignores this pull.
+	q := s.logs.LogOf(known)
+	s.logs.Prefetch(q, q.Offsets.Broker(at.Offset))
+}
+
 // Get returns the record at the given position; see store.Store.
 func (s *Source) Get(at store.Position) (rec store.Record, err error) {
 	q, err := s.logs.FindLog(at.Queue)
@@ -141,7 +157,7 @@ func (s *Source) Get(at store.Position) (rec store.Record, err error) {
 	if q.Offsets.Logical(offset) != at.Offset {
 		return rec, gone // The message was lost in a truncation.
 	}
-	res, err := s.logs.PullOnce(ctx, q, offset, 1)
+	res, err := s.logs.PullMessage(ctx, q, offset)
 	if err != nil {
 		return rec, err
 	}

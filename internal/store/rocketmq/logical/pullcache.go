@@ -32,6 +32,8 @@ type blockKey struct {
 	q     *Log
 	epoch int64 // truncation epoch of the queue; see Offsets.Epoch
 	block int64
+
+	isPrefetch bool // block is a broker offset; see prefetchKey
 }
 
 type sharedPull struct {
@@ -57,9 +59,8 @@ const (
 
 // start is like cluster.StartPull, but shares the pull with other readers. The response may begin
 // before offset.
-func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-chan cluster.PullResponse) {
+func (r *pullCache) start(l *Logs, key blockKey, offset, limit int64) (*sharedPull, <-chan cluster.PullResponse) {
 	response := make(chan cluster.PullResponse, 1)
-	key := blockKey{q, q.Offsets.Epoch(), offset / pullBlockSize}
 	r.mu.Lock()
 	i := slices.IndexFunc(r.known[key], func(p *sharedPull) bool {
 		return p.offset == offset || (p.offset < offset && offset < p.response.NextOffset)
@@ -71,7 +72,7 @@ func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-
 		}
 		r.known[key] = append(r.known[key], p)
 		r.mu.Unlock()
-		l.cluster.Pull(q.Queue, offset, int32(limit), 0, func(res remoting.PullResult, err error) {
+		l.cluster.Pull(key.q.Queue, offset, int32(limit), 0, func(res remoting.PullResult, err error) {
 			r.handleResponse(p, cluster.PullResponse{PullResult: res, Err: err})
 		})
 		return p, response
@@ -83,8 +84,17 @@ func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-
 		response <- p.response
 	}
 	r.mu.Unlock()
-	l.stats.Shared.Add(1)
+	if !key.isPrefetch {
+		l.stats.Shared.Add(1)
+	}
 	return p, response
+}
+
+// has reports whether a pull with the given key is in flight or cached.
+func (r *pullCache) has(key blockKey) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.known[key]) > 0
 }
 
 // handleResponse passes a response to all waiting readers, and caches it if it contains messages.

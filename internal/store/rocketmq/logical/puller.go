@@ -177,7 +177,8 @@ func (p *Puller) visitResponse(res *remoting.PullResult, d *codec.Decoder, visit
 
 func (p *Puller) startPull(offset int64) {
 	if p.Share {
-		shared, response := p.L.pulls.start(p.L, p.Q, offset, p.pullSize(offset))
+		key := blockKey{q: p.Q, epoch: p.Q.Offsets.Epoch(), block: offset / pullBlockSize}
+		shared, response := p.L.pulls.start(p.L, key, offset, p.pullSize(offset))
 		p.inFlight = append(p.inFlight, pendingPull{offset: offset, response: response, shared: shared})
 		return
 	}
