@@ -105,7 +105,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"settings DELAYEDpublish --changed", "delayedPublish"},
 		{"bridges --json", "[]"},
 		{"bridges --json --node all", "[]"},
-		{"groups", "$share/workers/jobs 1 0 0 dev-1"},
+		{"groups", "$share/workers/jobs 1 1 0 0 dev-1"},
 		{"top --once", "1 node 1 clients"},
 		{"explain --client dev-1", "client online"},
 		{"clients", "asleep offline"},

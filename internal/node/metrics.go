@@ -66,6 +66,9 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	if n.control.LogDropped != nil {
 		s.LogDropped = n.control.LogDropped()
 	}
+	if a := n.console.active.Load(); a != nil {
+		s.Groups = a.Cluster().GroupStats()
+	}
 	if n.authorizer != nil {
 		s.Permissions = n.authorizer.Stats()
 	}

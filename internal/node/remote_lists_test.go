@@ -108,10 +108,10 @@ func TestGroupsAndTopOfACluster(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 
-		n.expectOutput("groups", `jobs +2 +2 +[1-9]\d* +worker-1 \(1 unacked\), worker-2 \(1 unacked\)`, "!note")
-		n.expectOutput("groups --node mqtt-1", `jobs +1 +1 `, "covers only mqtt-1")
+		n.expectOutput("groups", `jobs +2 +2 +2 +40 +worker-1 \(1 unacked\), worker-2 \(1 unacked\)`, "!note")
+		n.expectOutput("groups --node mqtt-1", `jobs +1 +2 +1 +40 `, "covers only mqtt-1")
 		n.expectResponse("bob GET /api/v1/groups", `"count":1,"pending":0`)
-		n.expectResponse("bob GET /groups", "2 members, 2 unacknowledged", ">mqtt-2<", "!offline")
+		n.expectResponse("bob GET /groups", "2 members, 2 connected, 2 unacknowledged, ", ">mqtt-2<", "!offline")
 		n.expectOutput("top --sort unacked", `mqtt-1 \S+  worker-1`, `mqtt-2 \S+  worker-2`, "!note")
 		n.expectResponse("bob GET /api/v1/clients/top?by=sent", `^200 \[\]`)
 

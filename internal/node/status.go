@@ -66,6 +66,7 @@ func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
 		n.console.history.RecordWaits(n.sessions, now)
 		if a := n.console.active.Load(); a != nil {
 			a.Cluster().RecordTotals(now)
+			a.Cluster().RecordGroups(now)
 		}
 	}
 	return s

@@ -32,6 +32,11 @@ func TestWaitingWork(t *testing.T) {
 	br.client("worker-1", "$share/workers/jobs/#")
 	br.waitForText("worker-1\tonline\t0") // the page refreshes by itself
 	br.waitForText("worker-2\tonline\t20")
+	br.waitForText("3 members, 2 connected, 20 unacknowledged, a lag of 30 messages.")
+	br.client("worker-4", "$share/dead/jobs/#").Disconnect()
+	br.waitForText("1 member, 0 connected, 0 unacknowledged, no lag.")
+	source.Publish("jobs/7", "x", 1)
+	br.waitForText("1 member, 0 connected, 0 unacknowledged, a lag of 1 message.")
 	br.checkLayouts("groups")
 
 	br.open("/bridges")
@@ -39,7 +44,7 @@ func TestWaitingWork(t *testing.T) {
 	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("bridges")
 	br.open("/clients")
-	br.waitForText("4 clients.") // neither the bridge nor the webhook
+	br.waitForText("5 clients.") // neither the bridge nor the webhook
 	br.checkLayouts("clients")
 	br.do(chromedp.EmulateViewport(768, 800))
 	br.checkWidth("clients on a tablet")

@@ -32,6 +32,8 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 		return slices.ContainsFunc(o.subscriptionsAt(local), func(sub *subscription) bool {
 			return (sub.certain.from == never && sub.requested.overlaps(last(refusalHold))) || o.mayBeKeptOut(sub, now)
 		})
+	case "GroupUnattended":
+		return o.mayBeUnattended(d, p)
 	case "Flapping":
 		return slices.ContainsFunc(o.devices, func(dev *device) bool { return p.names(dev.name) && dev.mayFlap(last(churnHold)) })
 	case "ShortConnections":
@@ -89,6 +91,17 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 }
 
 func (p problem) names(subject string) bool { return strings.Contains(p.Text, strconv.Quote(subject)) }
+
+// mayBeUnattended reports whether p names a group none of whose members has certainly been
+// connected for the last few seconds.
+func (o *oracle) mayBeUnattended(d *diagnosis, p problem) bool {
+	const reporting = 5 * time.Second
+	local, lately := o.sites[0], span{d.from - reporting, d.to}
+	members := where(o.subscriptionsAt(local), func(sub *subscription) bool { return sub.shared() && p.names(sub.name) })
+	return len(members) > 0 && (o.impaired(local, lately) || !slices.ContainsFunc(members, func(sub *subscription) bool {
+		return sub.certain.surrounds(lately) && sub.session.isConnected(lately) && !o.mayBeKeptOut(sub, lately)
+	}))
+}
 
 func (o *oracle) mayHaveRefusedConnect(during span) bool {
 	return slices.ContainsFunc(o.logins, func(l *login) bool { return !l.admitted() && l.opened.overlaps(during) }) ||

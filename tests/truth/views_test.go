@@ -218,7 +218,7 @@ func (f *fleet) compareStorage(c *comparison) {
 	c.shows(page, "%d records", log.Messages)
 	c.shows(page, "nothing has been deleted")
 	c.shows(page, "Retained %d messages", f.retained)
-	c.shows(f.page("/groups"), "$share/workers/fleet/jobs Rewind… 2 members, 0 unacknowledged, no lag.")
+	c.shows(f.page("/groups"), "$share/workers/fleet/jobs Rewind… 2 members, 2 connected, 0 unacknowledged, no lag.")
 }
 
 func (f *fleet) metrics() map[string]string {

@@ -277,4 +277,10 @@ var (
 	BridgeLagging     = Clients.declare(Kind{Name: "BridgeLagging"})
 	MessagesWaiting   = Clients.declare(Kind{Name: "MessagesWaiting", Link: "/storage"})
 	MessagesDropped   = Clients.declare(Kind{Name: "MessagesDropped", Link: "/activity?what=not+sent"})
+	GroupUnattended   = Clients.declare(Kind{
+		Name: "GroupUnattended",
+		Hint: "start its workers; if it is no longer needed, delete the sessions of the members that rocketmqtt groups lists, " +
+			"which discards the backlog",
+		Link: "/groups",
+	})
 )

@@ -2,8 +2,8 @@
 // console call it, and the command line reaches it through the API.
 //
 // Every result is a point-in-time copy of bounded size, and lists are paginated by the last key
-// that the caller saw. Apart from History and the topic tree, nothing is counted or stored until
-// someone asks for it.
+// that the caller saw. Apart from History, the topic tree and the lags of groups, nothing is
+// counted or stored until someone asks for it.
 //
 // Every method that changes something or hands out a download writes its own audit record, whether
 // or not it succeeds. It takes the caller from its context; see operator.WithCaller.
@@ -159,6 +159,7 @@ func (a *Admin) BeginStop() {
 	a.cluster.announceStop()
 	a.opts.Problems.Close()
 	a.purger.cancel()
+	a.cluster.groups.stop()
 	a.replies.close()
 	a.watches.close()
 	a.merger.close()

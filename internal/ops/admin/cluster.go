@@ -15,6 +15,7 @@ type Cluster struct {
 	membership
 	comparer comparer
 	drainer  drainer
+	groups   *groupMonitor
 	// The searches are separate, so that viewers cannot use up the limit of an operator's actions.
 	readSearch, actionSearch connectionSearch
 }
@@ -26,7 +27,7 @@ func (a *Admin) Cluster() *Cluster { return &a.cluster }
 func (c *Cluster) IsStandalone() bool { return c.local.opts.Cluster == nil }
 
 func (c *Cluster) start(a *Admin) {
-	c.local = a
+	c.local, c.groups = a, newGroupMonitor(&a.opts)
 	if c.IsStandalone() {
 		return
 	}

@@ -33,5 +33,10 @@ func (c *Cluster) Groups(ctx context.Context, selector string) ([]Group, *NodeCo
 	if err != nil {
 		return nil, nil, err
 	}
-	return mergeGroups(stored, answers), coverage, nil
+
+	all := mergeGroups(stored, answers)
+	if err := c.groups.describe(ctx, all, coverage == nil || coverage.Complete); err != nil {
+		return nil, nil, storeError(err)
+	}
+	return all, coverage, nil
 }

@@ -11,8 +11,12 @@ type Group struct {
 	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to a covered node or have a persistent session. Those with the most unacknowledged messages are always included."`
 	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on the nodes that are not covered."`
 	Pending int      `json:"pending" doc:"Messages that members on the covered nodes have not acknowledged yet."`
-	Lag     int64    `json:"lag" doc:"How far the group is behind the end of the log, in records, on the covered node that is furthest behind."`
-	Ordered bool     `json:"ordered,omitempty" doc:"The group is ordered. In a cluster, this is known only while a covered node has members."`
+	Ordered bool     `json:"ordered,omitempty" doc:"The group is ordered."`
+
+	Connected     int    `json:"connected" doc:"The number of members that are connected to any node, covered or not. Those of a crashed node count until it is declared dead."`
+	Lag           int64  `json:"lag" doc:"The messages that wait for the group on all nodes, whether or not a member is connected: the unsent ones that have not expired, and the unacknowledged ones. In a cluster, it includes those that were acknowledged in the last second or so."`
+	LagIncomplete bool   `json:"lagIncomplete,omitempty" doc:"More messages may be waiting, because the node is still counting them or cannot read a part of the log."`
+	ID            string `json:"id" doc:"A hash of the name, which is the label id of the group's metrics."`
 
 	Unacknowledged map[string]int `json:"unacknowledged,omitempty" doc:"The unacknowledged messages of each listed member that is connected to a covered node, by client ID."`
 	Nodes          []GroupNode    `json:"nodes,omitempty" doc:"In a cluster, the covered nodes that have members."`
@@ -24,7 +28,7 @@ type GroupNode struct {
 	Members []string `json:"members" doc:"The listed members that are connected to the node."`
 	Count   int      `json:"count" doc:"The number of all members that are connected to the node."`
 	Pending int      `json:"pending" doc:"Messages that they have not acknowledged yet."`
-	Lag     int64    `json:"lag" doc:"How far the node's part of the group is behind the end of the log, in records."`
+	Lag     int64    `json:"lag" doc:"How far the node's part of the group is behind the end of the log, in records, including those of other topics."`
 }
 
 const maxMembers = 100
@@ -123,7 +127,8 @@ func mergeGroups(stored map[string][]string, answers []answer[groupParts]) []Gro
 func (g *Group) addPart(node NodeRef, part *groupPart) {
 	g.Count += part.Unstored
 	g.Pending += part.Pending
-	g.Lag, g.Ordered = max(g.Lag, part.Lag), g.Ordered || part.Ordered
+	g.Connected += part.Count
+	g.Ordered = g.Ordered || part.Ordered
 	if g.Unacknowledged == nil {
 		g.Unacknowledged = map[string]int{}
 	}

@@ -63,10 +63,11 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 	return el("section.group",
 		el("div.head", el("h2.name", g.Name), when(g.Ordered, el("span.tag", "ordered")),
 			when(isOperator, el("div.actions", rewindLink("group", g.Name)))),
-		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Pending), " unacknowledged, ",
-			either(g.Lag > 0, el("b.warn", "a lag of ", count(g.Lag)), group("no lag")), "."),
-		when(len(g.Nodes) > 1, table("table.list.inline.nodes", group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Lag")),
-			each(g.Nodes, groupNodeRow))),
+		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Connected), " connected, ", count(g.Pending), " unacknowledged, ",
+			groupLag(g), "."),
+		when(g.LagIncomplete, el("p.note", "This node is still counting the group's messages, or cannot read a part of the log.")),
+		when(len(g.Nodes) > 1, table("table.list.inline.nodes",
+			group(headings("Node"), numberHeadings("Members", "Unacknowledged", "Records behind")), each(g.Nodes, groupNodeRow))),
 		when(len(members) > 0, table("table.list.inline", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
 			each(members, func(id *string) node { return p.memberRow(g, *id) }))),
 		when(len(members) < g.Count, el("p.note", "These are the ", len(members), " members with the most unacknowledged messages. ",
@@ -74,9 +75,18 @@ func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
 				el("a", href("/clients", "subscription", g.Name), "List all members")))))
 }
 
+// groupLag stresses a lag unless all of its messages are with connected members.
+func groupLag(g *admin.Group) node {
+	if g.Lag == 0 {
+		return group(either(g.LagIncomplete, "an unknown lag", "no lag"))
+	}
+	text := group("a lag of ", when(g.LagIncomplete, "at least "), count(g.Lag), either(g.Lag == 1, " message", " messages"))
+	return either(g.Connected == 0 || g.Lag > int64(g.Pending), el("b.warn", text), text)
+}
+
 func groupNodeRow(n *admin.GroupNode) node {
 	return el("tr", el("td.who", n.Label()), numberCell("Members", count(n.Count)),
-		numberCell("Unacknowledged", count(n.Pending)), numberCell("Lag", count(n.Lag)))
+		numberCell("Unacknowledged", count(n.Pending)), numberCell("Records behind", count(n.Lag)))
 }
 
 func (p *groupsPage) memberRow(g *admin.Group, id string) node {

@@ -40,7 +40,7 @@ func TestGroupsShowWhoHoldsMessages(t *testing.T) {
 		away.Subscribe("$share/g/jobs", 1)
 		away.Disconnect()
 		b.node.AwaitEnd("away")
-		b.expectWords("/groups", "2 members, 3 unacknowledged", "z-stuck online 3 away offline")
+		b.expectWords("/groups", "2 members, 1 connected, 3 unacknowledged, a lag of 3 messages.", "z-stuck online 3 away offline")
 		b.expectWords("/clients", "Out Unacknowledged Lag", " 0 3 3 0 ")
 
 		for i := range 100 {

@@ -74,6 +74,7 @@ var problemTitles = map[string]string{
 	health.ShortConnections.Name:     "Connections keep breaking",
 	health.SubscriberStalled.Name:    "A subscriber has stopped taking messages",
 	health.GrowingLag.Name:           "A subscriber is falling behind",
+	health.GroupUnattended.Name:      "A group has a growing backlog and no worker",
 	health.MessagesWaiting.Name:      "Messages are delayed",
 	health.MessagesDropped.Name:      "Messages are being dropped",
 }

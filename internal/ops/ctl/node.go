@@ -19,7 +19,7 @@ type groupsList struct{ nodesFlag }
 
 // Execute implements Command.
 func (c *groupsList) Execute(ctx context.Context, e *Env) error {
-	return view[admin.Group]{"GROUP MEMBERS UNACKED LAG CLIENTS", func(g *admin.Group) []string {
+	return view[admin.Group]{"GROUP MEMBERS CONNECTED UNACKED LAG CLIENTS", func(g *admin.Group) []string {
 		var shown []string
 		for _, id := range g.MembersByLoad() {
 			if n := g.Unacknowledged[id]; n > 0 || len(shown) < 5 {
@@ -27,7 +27,8 @@ func (c *groupsList) Execute(ctx context.Context, e *Env) error {
 			}
 		}
 		clients := strings.Join(shown, ", ") + when(g.Count > len(shown), fmt.Sprintf(" and %d more", g.Count-len(shown)))
-		return []string{g.Name, number(g.Count), number(g.Pending), number(g.Lag), clients}
+		connected := max(g.Connected, len(g.Unacknowledged)) // version 0.8 only lists them
+		return []string{g.Name, number(g.Count), number(connected), number(g.Pending), number(g.Lag) + when(g.LagIncomplete, "+"), clients}
 	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", params("node", c.selector(e)))
 }
 

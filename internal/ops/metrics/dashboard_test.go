@@ -97,6 +97,7 @@ func rows() []struct {
 		{"Topic tree", topicTree()},
 		{"Log lines", logging()},
 		{"Catch-up", catchUp()},
+		{"Shared subscription groups", sharedGroups()},
 		{"Embedded log", storeLog()},
 		{"Disk", storeDisk()},
 		{"RocketMQ: sending", rocketmqSending()},

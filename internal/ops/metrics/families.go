@@ -85,7 +85,7 @@ func families() []family {
 	var all []family
 	for _, group := range [][]family{
 		nodeHealth(), connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(),
-		catchUp(), storeLog(), storeDisk(),
+		catchUp(), sharedGroups(), storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(), rocketmqNodes(),
 	} {
 		all = append(all, group...)

@@ -74,12 +74,12 @@ func TestNamesDoNotCollide(t *testing.T) {
 	}
 }
 
-// Label values are fixed in the code or come from the configuration, so every series of a snapshot
-// exists from startup and no new ones appear.
+// Apart from the groups, label values are fixed in the code or come from the configuration, so
+// every series of a snapshot exists from startup and no new ones appear.
 func TestSeriesAreFixed(t *testing.T) {
 	busy, _ := numberedSources()
 	count := func(s Sources) (n int) {
-		s.Bridges, s.Certificates = nil, nil
+		s.Bridges, s.Certificates, s.Groups = nil, nil, nil
 		for _, f := range ours(gather(t, s.Snapshot())) {
 			n += len(f.Metric)
 		}
@@ -197,9 +197,9 @@ A Grafana dashboard and alerting rules are [included](#dashboard-and-alerts).
 ` + commonMetrics + `
 ## All metrics
 
-Counters start at zero when the process starts. Apart from the problems, the number of series is
-fixed, and the tables list every value of every label. ` + "`NAME`" + ` stands for each configured
-[bridge](../guides/bridges.md).
+Counters start at zero when the process starts. Apart from the problems and the groups, the number
+of series is fixed, and the tables list every value of every label. ` + "`NAME`" + ` stands for each
+configured [bridge](../guides/bridges.md).
 
 The ` + "`rocketmqtt_rocketmq_*`" + ` metrics only exist with ` + "`store=rocketmq`" + `. In that mode, the only
 ` + "`rocketmqtt_store_*`" + ` metrics are ` + "`store_failed`" + ` and ` + "`store_survives_power_loss`" + `.

@@ -16,7 +16,19 @@ type rule struct {
 }
 
 // rules returns the alerting rules.
-func rules() []rule { return append(metricRules(), deathRule(), problemRule()) }
+func rules() []rule { return append(metricRules(), groupRule(), deathRule(), problemRule()) }
+
+// groupRule fires once for each group of a cluster. It leaves it to the nodes to tell whether a
+// backlog has grown, because a burst can be over before the series has its first sample.
+func groupRule() rule {
+	return rule{
+		"GroupUnattended",
+		`max by (job, namespace, group, id) (rocketmqtt_group_lag_messages > 0 and rocketmqtt_group_connected_members == 0 ` +
+			`and on (job, instance) rocketmqtt_problem{name="GroupUnattended"})`,
+		"5m", "warning", "The group {{ $labels.group }} has a growing backlog and no connected member.",
+		"Start its workers, which rocketmqtt groups lists.",
+	}
+}
 
 // deathRule fires once for a cluster, although every surviving node counts the death.
 func deathRule() rule {
@@ -29,7 +41,7 @@ func deathRule() rule {
 // problemRule leaves out the problems that have a rule of their own, which would page twice.
 // The range spans the gaps of a problem such as SlowDisk, which shows only around a write.
 func problemRule() rule {
-	covered := []string{"BridgeDown", "BridgeDroppedMessages"}
+	covered := []string{"BridgeDown", "BridgeDroppedMessages", "GroupUnattended"}
 	for _, a := range alerts() {
 		covered = append(covered, a.Name)
 	}
@@ -165,12 +177,14 @@ func renderRules() string {
 	return b.String()
 }
 
+var labelReference = regexp.MustCompile(`{{ \$labels\.(\w+) }}`)
+
 // ruleTable returns the table of alerts for docs/reference/metrics.md.
 func ruleTable() string {
 	var b strings.Builder
 	b.WriteString("| Alert | Meaning | What to do |\n| --- | --- | --- |\n")
 	for _, a := range rules() {
-		fmt.Fprintf(&b, "| `Rocketmqtt%s` | %s | %s |\n", a.name, strings.ReplaceAll(a.summary, "{{ $labels.name }}", "`name`"), a.remedy)
+		fmt.Fprintf(&b, "| `Rocketmqtt%s` | %s | %s |\n", a.name, labelReference.ReplaceAllString(a.summary, "`$1`"), a.remedy)
 	}
 	return b.String()
 }

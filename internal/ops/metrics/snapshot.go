@@ -37,6 +37,7 @@ type Sources struct {
 	RocketMQ    *RocketMQ     // nil with store=embedded
 
 	Certificates []Certificate
+	Groups       []Group // at most MaxGroups
 
 	StoredSessions, OfflineSessions int64
 	DelayedMessages, DelayedBytes   int64

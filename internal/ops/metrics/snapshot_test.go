@@ -28,7 +28,7 @@ var notMetrics = []string{
 // also returns the fields that have each value.
 func numberedSources() (s Sources, fields map[int64][]string) {
 	s.Bridges, fields = []consumer.Status{{Name: "NAME", State: consumer.Connected}}, map[int64][]string{1: {".Bridges.State"}}
-	s.Certificates = []Certificate{{Key: "KEY"}}
+	s.Certificates, s.Groups = []Certificate{{Key: "KEY"}}, []Group{{ShareName: "SHARE", ID: "ID"}}
 	assignUnique(reflect.ValueOf(&s).Elem(), "", new(int64(1)), func(path string, n int64) { fields[n] = append(fields[n], path) })
 	return s, fields
 }

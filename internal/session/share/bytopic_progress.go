@@ -93,10 +93,20 @@ func (d *byTopic) releasableLocked() store.Units {
 func (d *byTopic) takeOrderedProgressLocked() *store.OrderedProgress {
 	p := &store.OrderedProgress{Claimed: slices.Collect(maps.Keys(d.claimed)), Finished: d.finished}
 	d.finished = nil
-	for u, l := range d.each {
-		p.ByTopic[u] = l.cursors.Positions(d.g.opts.Router.Done)
-	}
+	p.ByTopic = d.laneCursorsLocked()
 	return p
+}
+
+func (d *byTopic) laneCursorsLocked() (all store.UnitCursors) {
+	for u, l := range d.each {
+		all[u] = l.cursors.Positions(d.g.opts.Router.Done)
+	}
+	return all
+}
+
+func (d *byTopic) positionsLocked() ([]store.Position, *store.UnitCursors) {
+	all := d.laneCursorsLocked()
+	return all.Lowest(), &all
 }
 
 // fillReportLocked adds the lanes to a new report, and closes those that the report releases.

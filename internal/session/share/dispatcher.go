@@ -81,6 +81,9 @@ type progressKeeper interface {
 	slowestCursorsLocked() cursor.List
 	// findWaitLocked shows the dispatcher's backlog to s, and sets the cause.
 	findWaitLocked(s *waiting.Search)
+	// positionsLocked returns the cursor that all units of a standalone node have reached, and the
+	// cursors by topic, which may be nil.
+	positionsLocked() (lowest []store.Position, byTopic *store.UnitCursors)
 	// fillChangeLocked adds the cursors to a standalone node's GroupProgress change.
 	fillChangeLocked(ch *store.Change)
 	// rewindLocked moves the cursors of a standalone node. It calls skip for each message that

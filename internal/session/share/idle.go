@@ -23,8 +23,8 @@ func (gs *Groups) IsIdle(name string) (bool, error) {
 	return len(g.members) == 0, nil
 }
 
-// Progress is store.Shares.WholeShare for either store. It returns nil unless the group has a
-// member with a persistent session.
+// Progress is store.Shares.WholeShare for either store. On a standalone node, it is more recent
+// than the stored progress, which may be a tick behind.
 func (gs *Groups) Progress(name string) (*store.Share, error) {
 	if gs.clustered {
 		return gs.opts.Store.WholeShare(name)
@@ -34,23 +34,16 @@ func (gs *Groups) Progress(name string) (*store.Share, error) {
 		return nil, nil
 	}
 
-	// The stored progress may be a tick behind, so it would include acknowledged messages.
 	g.mu.Lock()
-	g.dirty = true
-	ch := g.takeProgressLocked()
-	whole := &store.Share{Since: g.since, Members: len(g.members), QoS2Started: slices.Collect(maps.Keys(g.qos2Started))}
-	g.mu.Unlock()
-	if ch == nil {
-		return nil, nil
+	defer g.mu.Unlock()
+	whole := &store.Share{
+		Since: g.since, Members: len(g.members), Redo: slices.Collect(maps.Keys(g.outstanding)),
+		QoS2Started: slices.Collect(maps.Keys(g.qos2Started)), Order: store.ShareOrder{Active: g.dispatcher.isOrdered()},
 	}
-	gs.opts.Store.Change(ch, nil, 0) // a change that has been taken must be stored
-
-	whole.Redo = ch.Outstanding
+	var lowest []store.Position
+	lowest, whole.Order.ByTopic = g.dispatcher.positionsLocked()
 	for u := range whole.At {
-		whole.At[u] = ch.Cursor
-	}
-	if ch.Ordered != nil {
-		whole.Order.ByTopic = &ch.Ordered.ByTopic
+		whole.At[u] = lowest
 	}
 	return whole, nil
 }

@@ -147,6 +147,10 @@ func (d *roundRobin) trimAheadLocked(u int, next []store.Position) []store.Posit
 	return slices.Clone(*v)
 }
 
+func (d *roundRobin) positionsLocked() ([]store.Position, *store.UnitCursors) {
+	return d.cursors.Positions(d.g.opts.Router.Done), d.topicCursors
+}
+
 // fillChangeLocked keeps the cursors by topic in the store until the group has passed them.
 func (d *roundRobin) fillChangeLocked(ch *store.Change) {
 	ch.Cursor = d.cursors.Positions(d.g.opts.Router.Done)

@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "RocketMQ contains messages that cannot be read."
           description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the node's log for the queue and the offset."
+      - alert: RocketmqttGroupUnattended
+        expr: 'max by (job, namespace, group, id) (rocketmqtt_group_lag_messages > 0 and rocketmqtt_group_connected_members == 0 and on (job, instance) rocketmqtt_problem{name="GroupUnattended"})'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.group }} has a growing backlog and no connected member."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Start its workers, which rocketmqtt groups lists."
       - alert: RocketmqttNodeDied
         expr: 'count by (job, namespace) (increase(rocketmqtt_rocketmq_node_deaths_total[10m]) > 0 or (rocketmqtt_rocketmq_node_deaths_total > 0 unless rocketmqtt_rocketmq_node_deaths_total == last_over_time(rocketmqtt_rocketmq_node_deaths_total[1d] offset 10m)) or (rocketmqtt_rocketmq_node_deaths_total > 0 and on (job, instance) time() - process_start_time_seconds < 600))'
         for: 0m
@@ -129,7 +136,7 @@ groups:
           summary: "A node of a cluster was declared dead."
           description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt nodes to see which one, and read the end of its log."
       - alert: RocketmqttProblem
-        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
+        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|GroupUnattended|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
         for: 5m
         labels: {severity: '{{ if match "^(NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid)$" $labels.name }}critical{{ else }}warning{{ end }}'}
         annotations:
