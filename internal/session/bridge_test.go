@@ -1,10 +1,13 @@
 package session
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 const bridgeState = "$SYS/broker/connection/edge.cloud/state"
@@ -76,4 +79,17 @@ func TestBridgeStateOnly(t *testing.T) {
 			cl.wantAck(mqtt.PUBACK, 1, mqtt.TopicNameInvalid)
 		}
 	})
+}
+
+// A bridge repeats its state after an error, which would store it again and again.
+func TestBridgeStateNeedNotBeDurable(t *testing.T) {
+	for err, isRepeated := range map[error]bool{store.ErrNotDurable: false, store.ErrUnavailable: true} {
+		testutil.Simulate(t, err.Error(), func(t *testing.T) {
+			b := newBroker(t, wrapping(func(s store.Store) store.Store { return failsSecondAppend{s, err, new(atomic.Int32)} }))
+			c := b.attachBridge()
+			if first, second := c.PublishState("state", "0"), c.PublishState("state", "1"); first != nil || (second != nil) != isRepeated {
+				t.Errorf("publishing the states returned %v and %v", first, second)
+			}
+		})
+	}
 }
