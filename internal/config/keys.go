@@ -320,9 +320,8 @@ func clusterKeys() []Key {
 				"The embedded store always covers every topic. The lists of the nodes may differ if p2p is false.",
 			mustAgreeAs(unordered(",")), comparedIf(hasP2P), reloadable),
 		key(ServiceConf, "percentFirstTopics", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.PercentFirstTopics },
-			"Give first-level topics that contain %, such as inst1%shop in the namespace inst1, their own RocketMQ topics, "+
-				"as the Java proxy does. If false, their messages go to defaultTopic. "+
-				"Names that begin with %, such as %RETRY%group, always go there.", mustAgree),
+			"Let clients create and use the RocketMQ topics of any namespace, such as inst1%shop. "+
+				"If false, a name with % needs to be listed like an application's topic.", mustAgree),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.Cluster.LocalAddress },
 			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. "+
 				"A node does not need an address, so all hosts can share the same conf files."),
@@ -332,11 +331,11 @@ func clusterKeys() []Key {
 				"Nodes with the same prefix form one cluster. "+
 				"Clusters with different prefixes still share messages. To separate those too, as for staging, use rocketmqNamespace."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
-			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic. "+
+			"RocketMQ topic for messages whose first-level topic has no RocketMQ topic and cannot get one. "+
 				"That is the case if the name is not valid in RocketMQ, maxFirstTopics has been reached, "+
 				"or the topic cannot be created. With off, such messages and subscriptions are rejected.", mustAgree),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.RocketMQ.MaxFirstTopics },
-			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic.", mustAgree),
+			"Maximum number of RocketMQ topics that nodes create for clients. Any further first-level topics use defaultTopic.", mustAgree),
 		tagRulesKey(),
 		key(ServiceConf, "apsaraProperties", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.Apsara },
 			"Add mqttSecondTopic, mqttRealTopic and qoslevel to each message, for consumers that were written for ApsaraMQ for MQTT. "+

@@ -220,10 +220,6 @@ func TestInvalidConfig(t *testing.T) {
 			`"%RETRY%g": want comma-separated topic names`,
 		},
 		{"first-level topic too long", "", []string{"staticFirstTopics=a," + strings.Repeat("x", 128)}, "want comma-separated topic names"},
-		{
-			"too many first-level topics", "", onRocketMQ("maxFirstTopics=1", "staticFirstTopics=a,b/c"),
-			"staticFirstTopics (--set) lists 2 first-level topics, more than maxFirstTopics (--set)=1",
-		},
 		{"default topic", "", []string{"defaultTopic=a/b"}, "want a topic name"},
 		{"reserved first-level topic", "", []string{"staticFirstTopics=$SYS"}, "want comma-separated topic names"},
 		{"no equals sign", "", []string{"mqttPort"}, "--set mqttPort: want key=value"},

@@ -75,28 +75,20 @@ func (l *loader) completeFirstTopics() {
 		if deeper && rest != "" {
 			l.warn("%s: %s is treated as its first-level topic, %s", l.withSource("staticFirstTopics"), t, first)
 		}
-		if strings.Contains(first, "%") && !l.config.RocketMQ.PercentFirstTopics {
-			l.fail("%s: %s contains %%, so it has no RocketMQ topic of its own: set percentFirstTopics=true, or remove it",
-				l.withSource("staticFirstTopics"), first)
-		}
 		if !slices.Contains(out, first) {
 			out = append(out, first)
 		}
 	}
 	l.config.RocketMQ.StaticFirstTopics = out
-	if l.config.Store.Type == StoreRocketMQ && len(out) > l.config.RocketMQ.MaxFirstTopics {
-		l.fail("%s lists %d first-level topics, more than %s=%d",
-			l.withSource("staticFirstTopics"), len(out), l.withSource("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
-	}
 }
 
 // topicName matches names that are valid both as an MQTT first-level topic and as a RocketMQ topic.
 // RocketMQ also allows % and |, which it uses as a prefix and a separator in its internal names. A
-// first-level topic may contain % after its first character; see percentFirstTopics.
+// first-level topic may contain both, but may not begin with %.
 const topicName = `[a-zA-Z0-9_-]{1,127}`
 
 var (
-	firstTopic     = regexp.MustCompile(`^/?[a-zA-Z0-9_-][a-zA-Z0-9_%-]{0,126}(/.*)?$`)
+	firstTopic     = regexp.MustCompile(`^/?[a-zA-Z0-9_|-][a-zA-Z0-9_%|-]{0,126}(/.*)?$`)
 	exactTopicName = regexp.MustCompile(`^` + topicName + `$`)
 )
 

@@ -41,17 +41,10 @@ func TestNodeTimers(t *testing.T) {
 	}
 }
 
-func TestPercentInStaticFirstTopics(t *testing.T) {
-	c, _ := mustLoad(t, Options{Set: []string{"staticFirstTopics=inst1%shop", "percentFirstTopics=true"}})
-	if got := strings.Join(c.RocketMQ.StaticFirstTopics, ","); got != "inst1%shop" {
+// Any existing topic can be listed, however many there are.
+func TestStaticFirstTopicsNeedNoOtherKey(t *testing.T) {
+	c, _ := mustLoad(t, Options{Set: onRocketMQ("staticFirstTopics=inst1%shop,a|b", "maxFirstTopics=1")})
+	if got := strings.Join(c.RocketMQ.StaticFirstTopics, ","); got != "inst1%shop,a|b" {
 		t.Errorf("got %q", got)
-	}
-	for want, set := range map[string][]string{
-		"set percentFirstTopics=true": {"staticFirstTopics=inst1%shop"},
-		"want comma-separated":        {"staticFirstTopics=%RETRY%group", "percentFirstTopics=true"},
-	} {
-		if _, _, err := Load(Options{Set: set}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got error %v, want %q", set, err, want)
-		}
 	}
 }

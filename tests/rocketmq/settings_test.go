@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
@@ -109,17 +110,15 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 }
 
 // staticTopic creates one of RocketMQ's static topics, which have logical queues. The node logs
-// that such topics are unsupported. If the topic is listed, it stores the messages in the default
-// topic instead.
+// that such topics are unsupported, and refuses their messages even if they are listed.
 func staticTopic(t *testing.T, c *rocketmqtest.Cluster) {
 	testutil.Must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
 	expectClosed(t, node(t, c), "static")
 	n := node(t, c, "staticFirstTopics=static")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "static", &box)
-	testutil.Must(t, client.Subscribe(1, "static/#"))
-	testutil.Must(t, client.Publish("static/x", "by default", 1))
-	_, err := box.Await("by default")
-	testutil.Must(t, err)
+	if err := client.Publish("static/x", "refused", 1); !mqtttest.IsRefused(err, mqtt.TopicNameInvalid) {
+		t.Errorf("a publish to a static topic: %v", err)
+	}
 	awaitLog(t, n, "static topics are not supported")
 }

@@ -18,6 +18,7 @@ const (
 	codeGetKV          int32 = 101
 	codeRoute          int32 = 105
 	codeClusterInfo    int32 = 106
+	codeTopicNames     int32 = 206
 	codeConsumeStats   int32 = 208
 	codeListKV         int32 = 219
 	codeSendMessageV2  int32 = 310

@@ -64,7 +64,9 @@ func TestUnusableTopicsBehindProxy(t *testing.T) {
 			return true
 		})
 		expect("t", "t")
-		expect("static", "MQTT_DEFAULT")
+		if q, err := s.registry.SelectQueue("static/x"); !errors.Is(err, store.ErrTopic) {
+			t.Errorf("static/x goes to %v (%v), want a refusal", q, err)
+		}
 		expect("denied", "MQTT_DEFAULT")
 		time.Sleep(20 * time.Second) // longer than a refresh and QueueFailover
 		expect("revoked", "revoked")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -129,7 +130,7 @@ func (b *Broker) dispatch(r *Request) {
 		b.group(r)
 	case 100, 101, 102, 219:
 		b.keyValue(r)
-	case 21, 105, 106, 215, 216, 351:
+	case 21, 105, 106, 206, 215, 216, 351:
 		b.topic(r)
 	case 26:
 		b.reply(r, 0, "", nil, []byte("brokerName="+b.name()+"\nenableLmq=true\n"))
@@ -324,6 +325,8 @@ func (b *Broker) topic(r *Request) {
 		b.reply(r, 0, "", nil, fmt.Appendf(nil,
 			`{"brokerAddrTable":{%q:{"brokerAddrs":{0:%q},"brokerName":%q,"cluster":"DefaultCluster"}},`+
 				`"clusterAddrTable":{"DefaultCluster":[%q]}}`, b.name(), b.addr, b.name(), b.name()))
+	case r.Code == 206:
+		b.replyJSON(r, map[string]any{"topicList": slices.Collect(maps.Keys(b.topics))})
 	case r.Code == 21:
 		table := make(map[string]any)
 		for t, n := range b.topics {

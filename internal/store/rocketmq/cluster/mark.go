@@ -46,6 +46,13 @@ func (c *Cluster) markFor(name string) int32 {
 // servers that have just started lack the routes of existing topics, and so do those that have lost
 // a broker. A broker that does not answer counts if a route has ever listed it for t.
 func (c *Cluster) HasUnmarkedCopy(ctx context.Context, t *Topic) bool {
+	return c.findCopy(ctx, t, false)
+}
+
+// HasCopy is like HasUnmarkedCopy, but also counts a topic with the mark.
+func (c *Cluster) HasCopy(ctx context.Context, t *Topic) bool { return c.findCopy(ctx, t, true) }
+
+func (c *Cluster) findCopy(ctx context.Context, t *Topic, countsMarked bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, attributesTimeout)
 	defer cancel()
 
@@ -58,7 +65,7 @@ func (c *Cluster) HasUnmarkedCopy(ctx context.Context, t *Topic) bool {
 		}
 		hadQueues, _ := t.queuesOn(b)
 		mayHaveIt := err != nil && !errors.Is(err, remoting.ErrNotFound) && hadQueues > 0
-		if mayHaveIt || (err == nil && !hasMark(conf.SysFlag)) {
+		if mayHaveIt || (err == nil && (countsMarked || !hasMark(conf.SysFlag))) {
 			found.Store(true)
 		}
 	})

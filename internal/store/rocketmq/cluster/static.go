@@ -14,7 +14,7 @@ import (
 // errStaticTopic means that a topic is a static topic in RocketMQ's sense (mqadmin
 // updateStaticTopic). Such a topic has logical queues, which have their own IDs and offsets and can
 // move between brokers. This process treats it as a topic that does not exist and cannot be
-// created, so messages published under that first-level topic go to the default topic.
+// created, so messages published under that first-level topic are refused.
 var errStaticTopic = fmt.Errorf("static topics are not supported: %w, %w", ErrRefused, remoting.ErrTopicNotExist)
 
 // staticProbeTimeout is short, because the first publish to a topic waits for the probe.
@@ -29,8 +29,7 @@ func (c *Cluster) checkStaticLocked(ctx context.Context, t *Topic, r remoting.Ro
 	if !t.warnedStatic {
 		t.warnedStatic = true
 		c.Log.Warn("static topics are not supported; devices will not receive this topic's messages", "topic", t.Name,
-			"default", c.opts.DefaultTopic,
-			"hint", "use an ordinary topic (mqadmin updateTopic); until then devices publish to the default topic")
+			"hint", "use an ordinary topic (mqadmin updateTopic); until then the publishes of devices are refused")
 	}
 	return errStaticTopic
 }

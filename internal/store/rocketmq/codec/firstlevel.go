@@ -13,11 +13,10 @@ const maxTopic = 127
 // LegalTopic reports whether a first-level topic can be used as the name of a RocketMQ topic. The
 // name must be accepted by brokers from 4.9 to 5.x
 // (org.apache.rocketmq.common.topic.TopicValidator), and must not be reserved by RocketMQ or
-// rocketmqtt (topic.Reserved). Messages under any other first-level topic go to the default topic,
-// so it is safe for LegalTopic to be too strict.
+// rocketmqtt (topic.Reserved).
 //
 // RocketMQ also accepts the percent sign and the vertical bar. LegalTopic does not; see
-// LegalPercentTopic.
+// LegalPercentTopic and MayBeTopic.
 func LegalTopic(first string) bool {
 	return strings.IndexByte(first, '%') < 0 && LegalPercentTopic(first)
 }
@@ -27,12 +26,18 @@ func LegalTopic(first string) bool {
 // such names as retry topics, dead-letter queues or LMQs. The part after the namespace must not be
 // reserved either, because RocketMQ's clients strip the namespace (NamespaceUtil).
 func LegalPercentTopic(first string) bool {
+	return strings.IndexByte(first, '|') < 0 && MayBeTopic(first)
+}
+
+// MayBeTopic is like LegalPercentTopic, but also accepts vertical bars. It is therefore true for
+// the name of every topic that an application can have.
+func MayBeTopic(first string) bool {
 	if first == "" || len(first) > maxTopic {
 		return false
 	}
 	for i := range len(first) {
 		switch c := first[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-', c == '%':
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-', c == '%', c == '|':
 		default:
 			return false
 		}

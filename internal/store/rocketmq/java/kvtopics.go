@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // kvTopics reads the first-level topics that the name servers list, separated by commas, under the
@@ -97,6 +98,9 @@ func ListsFirstTopics(ctx context.Context, client *remoting.Client) bool {
 // hasKV reports whether the KV configuration of Java proxies applies. They know no namespace.
 func hasKV(client *remoting.Client) bool { return !client.IsProxied() && client.Namespace() == "" }
 
+// maxListedTopics bounds the work that a damaged list can cause. Each topic is consumed.
+const maxListedTopics = 4096
+
 // readNames returns the usable names in a list, and logs the unusable ones once.
 func (l *kvTopics) readNames(value string) map[string]bool {
 	names := map[string]bool{}
@@ -106,7 +110,7 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 		reserved, known := l.p.cluster.IsReserved(f)
 		switch {
 		case f == "" || names[f]:
-		case !l.p.registry.LegalTopic(f) || reserved || !known, len(names) == l.p.opts.MaxFirstTopics:
+		case !codec.MayBeTopic(f) || reserved || !known, len(names) == maxListedTopics:
 			unusable = append(unusable, f)
 		default:
 			names[f] = true
@@ -117,7 +121,7 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 		if all != "" {
 			l.p.log.Warn("ignoring some first-level topics listed by the name servers", "key", kvNamespace+"/"+kvFirstTopics,
 				"topics", all[:min(len(all), 1000)],
-				"hint", "they are not valid client topic names, or they exceed maxFirstTopics")
+				"hint", "they are not valid client topic names, or there are too many")
 		}
 	}
 	return names

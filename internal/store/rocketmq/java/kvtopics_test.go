@@ -27,7 +27,7 @@ func TestListedFirstTopics(t *testing.T) {
 		t.Cleanup(client.Close)
 		s, err := rocketmq.Open(rocketmq.Options{
 			Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond,
-			MaxFirstTopics: 3,
+			MaxFirstTopics: 1,
 			Java:           java.Settings{Dispatch: java.Never, ConsumeListed: true},
 		})
 		testutil.Must(t, err)
@@ -54,8 +54,8 @@ func TestListedFirstTopics(t *testing.T) {
 		if all := s.Java().TopicsOf("#"); !slices.Contains(all, "a") || !slices.Contains(all, "b") {
 			t.Errorf("# covers %v", all)
 		}
-		list("b, c,%bad,broker-a,MQTT_SYS_X,d/e,,b,x,y")
-		want("the changed list is applied", "b", "c", "x")
+		list("b, c,%bad,broker-a,MQTT_SYS_X,d/e,,b,x,n%y")
+		want("the changed list is applied", "b", "c", "n%y", "x")
 		read()
 		if n := out.Count("ignoring some first-level topics"); n != 1 {
 			t.Errorf("%d warnings", n)
@@ -68,7 +68,7 @@ func TestListedFirstTopics(t *testing.T) {
 			return true
 		})
 		read()
-		want("the previous list is kept after an error", "b", "c", "x")
+		want("the previous list is kept after an error", "b", "c", "n%y", "x")
 		if n := out.Count("failed to read the list"); n != 1 {
 			t.Errorf("%d warnings", n)
 		}

@@ -52,7 +52,7 @@ type Settings struct {
 	RetryTopic string // topic in which Java proxies store unacknowledged messages [not read]
 
 	// ConsumeListed makes the node tail the first-level topics that the name servers list under
-	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. Clients may use them in any case.
+	// ALL_FIRST_TOPICS. Clients may use them in any case.
 	ConsumeListed bool
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // Clients choose first-level topics, and RocketMQ also has the topics of other applications.
@@ -30,9 +31,9 @@ const (
 	noteDelay = time.Second
 	// foreignTTL is how long a refusal is repeated without a request to the name servers.
 	foreignTTL = time.Second
-	// absentTTL is how long a node relies on a topic not existing. With the size of a nameSet, it
-	// limits the lookups that clients with a first-level topic each can cause to 140 per second.
-	absentTTL = 30 * time.Second
+	// checkedTTL is how long Check relies on a topic not being foreign. With the size of a nameSet,
+	// it limits the lookups that clients with a first-level topic each can cause to 140 per second.
+	checkedTTL = 30 * time.Second
 	// lookupTimeout is short, because a CONNECT may be waiting. If it passes, the topic is checked
 	// when it is written or read.
 	lookupTimeout = time.Second
@@ -55,8 +56,12 @@ func (f *firstLevel) belongs() bool { return f != nil && (f.owned.Load() || f.li
 
 func (r *Registry) isMarked(f string) bool {
 	t := r.cluster.KnownTopic(f)
-	return t != nil && t.IsMarked()
+	return t != nil && r.hasOwnMark(t)
 }
+
+// hasOwnMark ignores the mark of a name such as staging%fleet, which the nodes of another namespace
+// have set.
+func (r *Registry) hasOwnMark(t *cluster.Topic) bool { return t.IsMarked() && r.isPlain(t.Name) }
 
 // Check returns a store.ForeignTopicError if the first-level topic f is foreign. It may block for a
 // few seconds, and returns nil if it cannot find out.
@@ -64,14 +69,14 @@ func (r *Registry) Check(f string) error {
 	if !r.mayBeForeign(f) || r.Belongs(f) {
 		return nil
 	}
-	if r.absent.has(f) && r.cluster.KnownTopic(f) == nil && !r.wasForeign(f) {
+	if r.checked.has(f) && r.cluster.KnownTopic(f) == nil && !r.wasForeign(f) {
 		return nil
 	}
 
 	r.cluster.BeforeWait()
 	ctx, cancel := r.cluster.QueryContext()
 	defer cancel()
-	if err := r.lookUp(ctx, f, false); store.IsForeignTopic(err) {
+	if err := r.lookUpIfForeign(ctx, f, false); store.IsForeignTopic(err) {
 		return err
 	}
 	return nil
@@ -80,7 +85,7 @@ func (r *Registry) Check(f string) error {
 // mayBeForeign reports whether f is a name for which a foreign topic would be refused. Clients
 // cannot name any other topic, because their messages go to the default topic in any case.
 func (r *Registry) mayBeForeign(f string) bool {
-	if !r.LegalTopic(f) || (*r.firstTopics.Load())[f].belongs() || f == r.opts.DefaultTopic {
+	if !codec.MayBeTopic(f) || (*r.firstTopics.Load())[f].belongs() || f == r.opts.DefaultTopic {
 		return false
 	}
 	reserved, _ := r.cluster.IsReserved(f)
@@ -92,24 +97,14 @@ func (r *Registry) wasForeign(f string) bool {
 	return was
 }
 
-// mustLookUp reports whether messages under f have to wait for lookUp before they go to the default
-// topic. It takes no lock.
-func (r *Registry) mustLookUp(f string) bool {
-	return r.mayBeForeign(f) && (r.wasForeign(f) || !r.absent.has(f))
-}
-
-// lookUp fetches the route of f, and returns the result of CheckRoute. If the caller is about to
-// create a topic that has no route, the brokers are asked too.
-func (r *Registry) lookUp(ctx context.Context, f string, willCreate bool) error {
-	if !r.mayBeForeign(f) {
-		return nil
-	}
+// lookUp fetches the route of t, and returns the result of CheckRoute, or errLookup. If the caller
+// is about to create a topic that has no route, the brokers are asked too.
+func (r *Registry) lookUp(ctx context.Context, t *cluster.Topic, willCreate bool) error {
+	f := t.Name
 	if at, ok := r.foreign.Load(f); ok && time.Since(at.(time.Time)) < foreignTTL && !r.Belongs(f) {
 		return store.ForeignTopicError(f)
 	}
 
-	t := r.cluster.HoldTopic(f, false)
-	defer r.cluster.ReleaseTopic(t)
 	limited, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	err := r.cluster.UpdateTopic(limited, t)
@@ -122,7 +117,23 @@ func (r *Registry) lookUp(ctx context.Context, f string, willCreate bool) error 
 	if mayBeHidden {
 		r.forgetForeign(f)
 	}
-	return r.CheckRoute(ctx, t)
+	if refusal := r.CheckRoute(ctx, t); refusal != nil || err == nil || errors.Is(err, remoting.ErrTopicNotExist) {
+		return refusal
+	}
+	return fmt.Errorf("%w: %w", errLookup, err)
+}
+
+// lookUpIfForeign is lookUp for a caller that only has to know whether f is foreign.
+func (r *Registry) lookUpIfForeign(ctx context.Context, f string, willCreate bool) error {
+	if !r.mayBeForeign(f) {
+		return nil
+	}
+	t := r.cluster.HoldTopic(f, false)
+	defer r.cluster.ReleaseTopic(t)
+	if err := r.lookUp(ctx, t, willCreate); !errors.Is(err, errLookup) {
+		return err
+	}
+	return nil
 }
 
 // CheckRoute returns a store.ForeignTopicError if t, whose route has just been fetched, is foreign.
@@ -131,12 +142,12 @@ func (r *Registry) CheckRoute(ctx context.Context, t *cluster.Topic) error {
 	switch {
 	case !r.mayBeForeign(t.Name):
 		return nil
-	case t.IsRouted() && !t.IsMarked():
+	case t.IsRouted() && !r.hasOwnMark(t):
 		return r.refuseUnlessRegistered(ctx, t)
 	case t.IsRouted():
 		r.forgetForeign(t.Name)
 	}
-	r.absent.add(t.Name) // or at least not foreign
+	r.checked.add(t.Name)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -26,6 +28,8 @@ type testNode struct {
 		Stats
 	}
 	cancel context.CancelFunc
+
+	hasOldPeer atomic.Bool // a node of version 0.8 is live
 }
 
 type clusterCounters = cluster.Stats
@@ -83,6 +87,7 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
 		BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
+	n.SetAllSupport(func(store.Feature) bool { return !n.hasOldPeer.Load() })
 	t.Cleanup(func() {
 		cancel()
 		c.Tasks.Wait()

@@ -169,7 +169,7 @@ func (r *Registry) handleFirstLevel(n notes.Note, owned bool) bool {
 	defer r.found.mu.Unlock()
 
 	switch known := (*r.firstTopics.Load())[f]; {
-	case !codec.LegalPercentTopic(f), len(*r.firstTopics.Load())+len(r.found.entries) >= maxKnownFirstTopics:
+	case !codec.MayBeTopic(f), len(*r.firstTopics.Load())+len(r.found.entries) >= maxKnownFirstTopics:
 		return false
 	case known != nil && (known.owned.Load() || !owned):
 		r.addFirstTopics(map[string]entry{f: e})

@@ -22,6 +22,7 @@ const (
 // would cause a request to RocketMQ for every publish.
 type nameSet struct {
 	ttl    time.Duration
+	limit  int        // of names per shard
 	mu     sync.Mutex // held while replacing a shard
 	shards [nameSetShards]atomic.Pointer[nameShard]
 }
@@ -30,6 +31,18 @@ type nameSet struct {
 type nameShard struct {
 	until     map[string]time.Time
 	fullUntil time.Time // when the first entry of a full shard expires; otherwise zero
+}
+
+// contains is like has, but only for the names that were added.
+func (s *nameSet) contains(name string) bool {
+	part := s.shardOf(name).Load()
+	return part != nil && time.Now().Before(part.until[name])
+}
+
+// remembers is like contains, but includes the expired entries that have not had to make room.
+func (s *nameSet) remembers(name string) bool {
+	part := s.shardOf(name).Load()
+	return part != nil && !part.until[name].IsZero()
 }
 
 // has takes no lock.
@@ -45,7 +58,12 @@ func (s *nameSet) has(name string) bool {
 	return time.Now().Before(until)
 }
 
-func (s *nameSet) add(name string) {
+func (s *nameSet) add(name string) { s.put(name, false) }
+
+// addPastLimit is add for a name that clients cannot have made up.
+func (s *nameSet) addPastLimit(name string) { s.put(name, true) }
+
+func (s *nameSet) put(name string, ignoresLimit bool) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,12 +71,15 @@ func (s *nameSet) add(name string) {
 	part, next := s.shardOf(name), &nameShard{until: map[string]time.Time{}}
 	if old := part.Load(); old != nil {
 		maps.Copy(next.until, old.until)
+	}
+	_, isRenewal := next.until[name]
+	if !isRenewal && len(next.until) >= s.limit {
 		maps.DeleteFunc(next.until, func(_ string, until time.Time) bool { return !now.Before(until) })
 	}
-	if len(next.until) < maxNamesPerShard {
+	if isRenewal || ignoresLimit || len(next.until) < s.limit {
 		next.until[strings.Clone(name)] = now.Add(s.ttl) // name would keep the whole topic alive
 	}
-	if len(next.until) == maxNamesPerShard {
+	if len(next.until) >= s.limit {
 		next.fullUntil = slices.MinFunc(slices.Collect(maps.Values(next.until)), time.Time.Compare)
 	}
 	part.Store(next)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
@@ -31,12 +32,16 @@ type Registry struct {
 	// Java proxies, and those of the latter that this node consumes. None is nil.
 	static, listed, consumed atomic.Pointer[[]string]
 	listsMu                  sync.Mutex // held by applyLists; taken before mu
-	// Number of known first-level topics, excluding those that were static at startup.
+	// Number of first-level topics that nodes have created, excluding those that were listed then.
 	count atomic.Int32
 	// The default topic, once it has been found or created.
 	fallback atomic.Pointer[cluster.Topic]
 	refused  nameSet // topics whose creation was refused
-	absent   nameSet // topics that were recently found not to be foreign
+	checked  nameSet // topics that Check has recently found not to be foreign
+
+	diversions diversions
+	allSupport atomic.Pointer[func(store.Feature) bool] // see SetAllSupport
+
 	// When each foreign topic was last looked up. It is bounded, because these topics exist.
 	foreign sync.Map
 	// Whether reportSubscribed is looking up a topic.
@@ -64,12 +69,13 @@ type Options struct {
 
 	Prefix            Prefix   // prefix of the system topics
 	StaticFirstTopics []string // first-level topics that are known at startup
-	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
+	// PercentFirstTopics treats first-level topics with a percent sign like any other. Otherwise
+	// they are neither created nor trusted for their mark unless they are listed.
 	PercentFirstTopics bool
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it
 	// is empty, such messages are rejected.
 	DefaultTopic string
-	// MaxFirstTopics limits the number of first-level topics that get their own RocketMQ topic.
+	// MaxFirstTopics limits the number of first-level topics that nodes create for clients.
 	MaxFirstTopics int
 	// QueueFailover is the maximum time that a publish waits for its RocketMQ topic to be found or
 	// created.
@@ -107,7 +113,9 @@ func New(o Options) *Registry {
 	t.static.Store(&o.StaticFirstTopics)
 	t.listed.Store(new([]string))
 	t.consumed.Store(new([]string))
-	t.refused.ttl, t.absent.ttl = refusalTTL, absentTTL
+	t.refused.ttl, t.refused.limit = refusalTTL, maxNamesPerShard
+	t.checked.ttl, t.checked.limit = checkedTTL, maxNamesPerShard
+	t.diversions.absent.ttl, t.diversions.absent.limit = absentTTL, maxAbsentPerShard
 	t.firstTopics.Store(&topics)
 	t.found.entries = map[string]entry{}
 	t.state.init()
@@ -123,6 +131,21 @@ func New(o Options) *Registry {
 	t.Notes.OnNote(layoutTag, t.handleLayout)
 	t.Notes.OnLost(t.beginReread)
 	return t
+}
+
+// SetAllSupport sets the function that reports whether every live node supports a feature. It must
+// not block. Until the call, the answer is no.
+func (r *Registry) SetAllSupport(allSupport func(store.Feature) bool) {
+	r.allSupport.Store(&allSupport)
+}
+
+const featureUnusualTopics store.Feature = 10
+
+// allReadUnusualTopics reports whether every live node reads the topics for which isPlain is false.
+// Nodes of version 0.8 look for their messages only in the default topic.
+func (r *Registry) allReadUnusualTopics() bool {
+	allSupport := r.allSupport.Load()
+	return allSupport != nil && (*allSupport)(featureUnusualTopics)
 }
 
 // Topic returns the name of the topic that holds the registry.

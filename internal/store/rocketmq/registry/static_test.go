@@ -50,16 +50,7 @@ func TestPercentFirstTopics(t *testing.T) {
 				t.Errorf("%s goes to topic %s, want %s", topic, got, want)
 			}
 		}
-		// A node without the setting still reads what the other node stored, but no other
-		// namespace.
-		off := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
-		if got := selectedTopic(t, off, "inst1%shop/a"); got != "MQTT_DEFAULT" {
-			t.Errorf("by default, inst1%%shop/a goes to topic %s", got)
-		}
-		for filter, want := range map[string][]string{"inst1%shop/#": {"inst1%shop", "MQTT_DEFAULT"}, "inst2%shop/#": {"MQTT_DEFAULT"}} {
-			if got := off.TopicsOf(filter); !slices.Equal(got, want) {
-				t.Errorf("%s covers %v, want %v", filter, got, want)
-			}
-		}
+		// A node without the setting uses what the other node has registered.
+		expectOwnTopic(t, openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"}), "inst1%shop")
 	})
 }

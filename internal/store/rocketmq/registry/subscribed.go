@@ -37,7 +37,7 @@ func (r *Registry) reportSubscribed(f string) {
 			defer r.isChecking.Store(false)
 			ctx, cancel := r.cluster.QueryContext()
 			defer cancel()
-			_ = r.lookUp(ctx, f, false) // It raises the problem.
+			_ = r.lookUpIfForeign(ctx, f, false) // It raises the problem.
 		})
 	}
 }

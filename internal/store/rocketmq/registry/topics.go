@@ -27,6 +27,7 @@ type firstLevel struct {
 	owned, listed atomic.Bool // see belong.go
 	// The dedicated RocketMQ topic, once this process has found or created it.
 	own        atomic.Pointer[cluster.Topic]
+	isUnusual  atomic.Bool // whether isPlain is false; valid once own is set
 	registered atomic.Bool // whether any node has registered it
 	// The newest registry note; zero if there is none; guarded by Registry.mu.
 	newest entry
@@ -70,7 +71,7 @@ func (r *Registry) checkTopics() error {
 }
 
 func (r *Registry) checkStatic(f string) error {
-	if !r.LegalTopic(f) {
+	if !codec.MayBeTopic(f) {
 		return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
 			store.ErrTopic, f)
 	}
@@ -81,8 +82,8 @@ func (r *Registry) checkStatic(f string) error {
 	return nil
 }
 
-// LegalTopic reports whether this node may use a first-level topic as the name of a RocketMQ topic.
-func (r *Registry) LegalTopic(f string) bool {
+// isPlain reports whether any client may have a RocketMQ topic with this name created.
+func (r *Registry) isPlain(f string) bool {
 	if r.opts.PercentFirstTopics {
 		return codec.LegalPercentTopic(f)
 	}
@@ -113,26 +114,32 @@ func (r *Registry) KnownTopicOf(topic string) *cluster.Topic {
 // or create it first.
 func (r *Registry) cachedTopic(f string) *cluster.Topic {
 	if e := (*r.firstTopics.Load())[f]; e.belongs() {
-		if own := e.own.Load(); own != nil {
+		if own := e.own.Load(); own != nil && (!e.isUnusual.Load() || r.allReadUnusualTopics()) {
 			return own
 		}
 	}
-	if r.canHaveOwnTopic(f) || r.mustLookUp(f) {
+	if r.isOrdinary(f) && (r.mayCreate(f) || !r.isKnownAbsent(f)) {
 		return nil
 	}
 	return r.fallback.Load()
 }
 
-// canHaveOwnTopic reports whether a first-level topic has its own RocketMQ topic, or would get one
-// if RocketMQ allowed its creation.
-func (r *Registry) canHaveOwnTopic(f string) bool {
-	if !r.LegalTopic(f) || f == r.opts.DefaultTopic {
+// isOrdinary reports whether a RocketMQ topic named f would get the messages of that first-level
+// topic, or cause their refusal. All other names go to the default topic.
+func (r *Registry) isOrdinary(f string) bool {
+	if reserved, _ := r.cluster.IsReserved(f); reserved || !codec.MayBeTopic(f) || f == r.opts.DefaultTopic {
 		return false
 	}
-	if reserved, known := r.cluster.IsReserved(f); reserved || !known {
-		return !known
-	}
-	if (*r.firstTopics.Load())[f] == nil && int(r.count.Load()) >= r.opts.MaxFirstTopics {
+	return r.isPlain(f) || !r.Belongs(f) || r.allReadUnusualTopics()
+}
+
+// mayCreate reports whether this node would try to create the RocketMQ topic of an ordinary name.
+func (r *Registry) mayCreate(f string) bool {
+	switch {
+	case (*r.firstTopics.Load())[f].belongs():
+	case !r.isPlain(f):
+		return false
+	case int(r.count.Load()) >= r.opts.MaxFirstTopics:
 		if !r.warnedFull.Swap(true) {
 			r.cluster.Log.Warn("too many first-level topics; new ones share defaultTopic", "topic", f,
 				"limit", r.opts.MaxFirstTopics, "key", "maxFirstTopics",
@@ -140,16 +147,17 @@ func (r *Registry) canHaveOwnTopic(f string) bool {
 		}
 		return false
 	}
-	return !r.refused.has(f) || r.isListedAndPresent(f)
+	return !r.refused.has(f)
 }
 
-// isListedAndPresent ends a refusal as soon as the operator has created and listed the topic.
-func (r *Registry) isListedAndPresent(f string) bool {
-	if known := (*r.firstTopics.Load())[f]; known == nil || !known.listed.Load() {
+// canHaveOwnTopic reports whether a first-level topic has its own RocketMQ topic, or would get one
+// if RocketMQ allowed its creation.
+func (r *Registry) canHaveOwnTopic(f string) bool {
+	if !r.isOrdinary(f) {
 		return false
 	}
 	t := r.cluster.KnownTopic(f)
-	return t != nil && t.IsPresent()
+	return (t != nil && t.IsPresent() && r.Belongs(f)) || r.mayCreate(f)
 }
 
 // selectQueueSlow is the slow path of SelectQueue, for topics that are unknown or have no writable
@@ -185,24 +193,34 @@ func (r *Registry) resolveTopic(ctx context.Context, f string) (*cluster.Topic, 
 		}
 	}
 
-	willCreate := r.canHaveOwnTopic(f)
-	if willCreate || r.mustLookUp(f) {
-		if err := r.lookUp(ctx, f, willCreate); err != nil {
-			return nil, err
-		}
-	}
-	if willCreate {
-		own, err := r.ensureOwnTopic(ctx, f)
-		if !errors.Is(err, cluster.ErrRefused) {
+	if r.isOrdinary(f) {
+		if own, err := r.findOwnTopic(ctx, f); own != nil || err != nil {
 			return own, err
 		}
 	}
 	return r.ensureDefaultTopic(ctx, f)
 }
 
+// findOwnTopic is resolveTopic for an ordinary name, but returns nil instead of the default topic.
+func (r *Registry) findOwnTopic(ctx context.Context, f string) (*cluster.Topic, error) {
+	if err := r.checkUsable(f); err != nil {
+		return nil, err
+	}
+	if !r.mayCreate(f) {
+		return r.findExisting(ctx, f)
+	}
+
+	if err := r.lookUpIfForeign(ctx, f, true); err != nil {
+		return nil, err
+	}
+	if own, err := r.ensureOwnTopic(ctx, f); !errors.Is(err, cluster.ErrRefused) {
+		return own, err
+	}
+	return r.findExisting(ctx, f) // The topic may exist although it cannot be created or used.
+}
+
 // ensureOwnTopic finds or creates the dedicated RocketMQ topic of a first-level topic. Concurrent
-// callers create it only once. It returns cluster.ErrRefused if the messages must go to the default
-// topic instead.
+// callers create it only once. It returns cluster.ErrRefused if this node can do neither.
 func (r *Registry) ensureOwnTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	t := r.cluster.HoldTopic(f, false)
 	defer r.cluster.ReleaseTopic(t)
@@ -239,7 +257,7 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 		return false, nil
 	}
 	if err := r.cluster.EnsureTopicLocked(ctx, t); err != nil {
-		if errors.Is(err, cluster.ErrRefused) {
+		if errors.Is(err, cluster.ErrRefused) && !t.IsRouted() {
 			r.noteRefused(f, err)
 		}
 		return false, err
@@ -260,7 +278,9 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 	if err != nil {
 		return false, err
 	}
-	(*r.firstTopics.Load())[f].own.Store(t)
+	known := (*r.firstTopics.Load())[f]
+	known.isUnusual.Store(!r.isPlain(f))
+	known.own.Store(t)
 	return isNew, nil
 }
 
@@ -349,11 +369,10 @@ func (r *Registry) TopicsOf(filter string) []string {
 
 // canHoldClientMessages reports whether the RocketMQ topic f may contain client messages. A topic
 // named after a broker or cluster contains them only if clients used the name before the broker or
-// cluster appeared. A registered topic with a percent sign contains them even if PercentFirstTopics
-// is off on this node.
+// cluster appeared.
 func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
-	return (r.LegalTopic(f) && !reserved) || (*r.firstTopics.Load())[f] != nil
+	return (codec.MayBeTopic(f) && !reserved) || (*r.firstTopics.Load())[f] != nil
 }
 
 // Knows reports whether a first-level topic belongs to MQTT or once did. It takes no lock.
@@ -388,14 +407,15 @@ func (r *Registry) addFirstTopics(entries map[string]entry) (added []string) {
 		for _, f := range unknown {
 			topics[f] = &firstLevel{}
 		}
-		r.count.Add(int32(len(unknown)))
 		r.firstTopics.Store(&topics)
 	}
 	for f, e := range entries {
 		first := topics[f]
 		if e.supersedes(first.newest) && (e.owned || !first.owned.Load()) {
 			first.newest = e
-			first.owned.Store(e.owned)
+			if !first.owned.Swap(e.owned) && e.owned && !first.listed.Load() {
+				r.count.Add(1)
+			}
 			first.registered.Store(first.registered.Load() || e.at > 0)
 		}
 	}

@@ -96,6 +96,7 @@ func (k *Keeper) Open(ctx context.Context) error {
 		return err
 	}
 	k.Sessions, k.HeldWills, k.Shares, k.sessionLog = l, l, l, l
+	k.registry.SetAllSupport(l.AllSupport)
 	if err := l.failure(); errors.Is(err, sessionlog.ErrUpgrade) {
 		k.Leave(LeaveTimeout)
 		return err
