@@ -144,8 +144,7 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 	return err
 }
 
-// writeRocketMQWarnings warns if sessions can outlive their messages on RocketMQ, or if clients can
-// get no topic there.
+// writeRocketMQWarnings warns if clients can get no topic on RocketMQ.
 func writeRocketMQWarnings(w io.Writer, cfg *config.Config) error {
 	const timeout = 2 * time.Second // short, because RocketMQ may not be running
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

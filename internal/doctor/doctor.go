@@ -89,7 +89,6 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		found = append(found, channel.Examine(ctx, client, need)...)
 		found = append(found, examineFirstTopics(ctx, &cfg, client)...)
 	} else if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
-		found = append(found, cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))...)
 		found = append(found, cluster.ExamineGroup(ctx, client, need)...)
 		found = append(found, channel.Examine(ctx, client, need)...)
 		found = append(found, examineFirstTopics(ctx, &cfg, client)...)
@@ -106,16 +105,14 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	return found
 }
 
-// ExamineStorage reports the brokers on which sessions can outlive their messages, and whether
-// clients can get a RocketMQ topic at all.
+// ExamineStorage reports whether clients can get a RocketMQ topic at all.
 func ExamineStorage(ctx context.Context, cfg *config.Config) []Finding {
 	client, err := node.NewClient(cfg, health.NewTracker(nil), nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
-	found := cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))
-	return append(found, examineFirstTopics(ctx, cfg, client)...)
+	return examineFirstTopics(ctx, cfg, client)
 }
 
 func examineFirstTopics(ctx context.Context, cfg *config.Config, client *remoting.Client) []Finding {

@@ -66,12 +66,12 @@ func TestEachBrokerIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	risky := startResponder(t, map[int32]string{
 		getBrokerRuntime: `{"table":{"brokerVersionDesc":"V5_4_0"}}`,
-		getBrokerConfig: "brokerRole=SYNC_MASTER\ninSyncReplicas=2\nslaveTimeout=3000\nfileReservedTime=1\n" +
+		getBrokerConfig: "brokerRole=SYNC_MASTER\ninSyncReplicas=2\nslaveTimeout=3000\n" +
 			"rejectPullConsumerEnable=true\ncoldDataFlowControlEnable=true\n",
 	})
 	unsynced := startResponder(t, map[int32]string{
 		getBrokerRuntime: `{"table":{"brokerVersionDesc":"V5_4_0"}}`,
-		getBrokerConfig:  "brokerRole=ASYNC_MASTER\nflushDiskType=ASYNC_FLUSH\nfileReservedTime=2\n",
+		getBrokerConfig:  "brokerRole=ASYNC_MASTER\nflushDiskType=ASYNC_FLUSH\n",
 	})
 	silent, rejecter := porttest.Addr(t), startRejecter(t)
 	examine := func(masters ...string) []string {
@@ -91,8 +91,6 @@ func TestEachBrokerIsReportedOnce(t *testing.T) {
 		"broker a has slaveTimeout=3000: each write can take 3s while a slave is lost",
 		"broker b at UNSYNCED: TIME, RocketMQ V5_4_0",
 		"broker b has flushDiskType=ASYNC_FLUSH: a power loss can lose acknowledged messages",
-		"sessions can outlive their messages on broker a: fileReservedTime=1 hours, but sessions expire after 720 hours",
-		"sessions can outlive their messages on broker b: fileReservedTime=2 hours, but sessions expire after 720 hours",
 		"broker a rejects all pulls of group G",
 		"broker a has coldDataFlowControlEnable=true: group G reads old messages slowly",
 		"name server SECOND: TIME, 2 brokers")

@@ -77,6 +77,7 @@ type Node struct {
 	started  atomic.Bool // all fields above are set and no longer change
 
 	certificates certificates
+	stopRenewals context.CancelFunc // nil when standalone
 
 	reloaded    atomic.Pointer[config.Config] // the latest configuration, or nil if that is cfg
 	settings    settings
@@ -204,6 +205,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return err
 	}
 	n.startBridges(ctx)
+	n.stopRenewals = startRenewals(n)
 	if err := n.server.Start(); err != nil {
 		return err
 	}

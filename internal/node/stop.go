@@ -40,6 +40,9 @@ func (n *Node) stopServing() error {
 	defer cancelEarly()
 	n.late.close()
 	n.deactivateConsole()
+	if n.stopRenewals != nil {
+		n.stopRenewals()
+	}
 	n.consumers.Stop(early)
 	n.program.stop(early)
 	clientsErr := n.closeClients(early)

@@ -292,8 +292,7 @@ func rocketmqSettings(c *config.Config) rocketmq.Options {
 		Group:    c.RocketMQ.Group,
 		Memory:   c.MemoryBudget(),
 
-		SessionExpiry: config.NegativeIfNever(c.Sessions.MaxExpiry),
-		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
+		Prefix: registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: sessionlog.Timers{
 			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout,
 			HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: willGrace,

@@ -130,7 +130,7 @@ func (c *Client) Run(in pool.TaskQueue) (next pool.TaskQueue) {
 	switch {
 	case wrongQueue && resends:
 		return own
-	case !c.out.resend.sendAll() || !c.out.sendImported() || !c.retained.replayAll():
+	case !c.out.resend.sendAll() || !c.out.sendImported(&c.backlog) || !c.retained.replayAll():
 		return pool.None
 	case wrongQueue || c.backlog.catchUp():
 		return own

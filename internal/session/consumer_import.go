@@ -35,13 +35,13 @@ func AddImported(ctx context.Context, st store.Store, now func() time.Time, befo
 		// The consumer may have read past the carriers, and must not get those messages again.
 		for sub := range s.Filters() {
 			if !next.Below(sub.Start) {
-				sub.Start = replacePositions(sub.Start, next)
+				sub.Start = cursor.Replace(sub.Start, next)
 				changes = append(changes, subscribing(s.Client, *sub))
 			}
 		}
 		b.From = min(b.From, next.Offset)
 		from := store.Position{Queue: b.Queue, Offset: b.From}
-		s.Cursor = replacePositions(s.Cursor, from)
+		s.Cursor = cursor.Replace(s.Cursor, from)
 		progress := store.Change{Kind: store.Progress, Client: s.Client, Cursor: s.Cursor, Inflight: e.restoringDetach(s).Inflight}
 		changes = append(changes, voidSent2From(s, []store.Position{from})...)
 		return append(changes, progress, subscribing(s.Client, b.Subscription())), nil

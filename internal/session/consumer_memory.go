@@ -86,7 +86,7 @@ func (c *Consumer) Load(d *Delivery) error {
 	if err := c.Borrow(d); err != nil {
 		return err
 	}
-	rec, _, err := carrier.Get(c.m.opts.Store, at)
+	rec, err := carrier.Get(c.m.opts.Store, at)
 	if err != nil {
 		c.repay(d)
 		return err

@@ -13,9 +13,10 @@ import (
 // keeps the page until it has sent all of its messages.
 const importedPageBytes = 16 << 10
 
-// importedBacklog holds the messages that were pending for a session when it was imported; see
-// package carrier. They are older than any other message, so nothing else is sent at QoS 1 or 2
-// until all of them have been. link.mu guards From, and only the client's task uses the rest.
+// importedBacklog holds the messages that were pending for a session when it was imported or
+// renewed; see package carrier. They are older than any other message, so nothing else is sent at
+// QoS 1 or 2 until all of them have been. link.mu guards From, and only the client's task uses the
+// rest.
 //
 // The session's cursor in the backlog's queue moves along with From. Progress, resends and QoS 2
 // are therefore stored in the same way as for other messages.
@@ -53,8 +54,8 @@ func (out *sender) hasImportedLocked() bool {
 }
 
 // sendImported sends as much of the imported backlog as the client has room for. It reports whether
-// all of it has been sent.
-func (out *sender) sendImported() bool {
+// all of it has been sent. queue applies the queue limit.
+func (out *sender) sendImported(queue *backlog) bool {
 	for {
 		out.mu.Lock()
 		b, more := out.imported, out.hasImportedLocked()
@@ -72,7 +73,7 @@ func (out *sender) sendImported() bool {
 		case !more:
 			out.retireImported(b)
 			return true
-		case len(b.page) == 0 && !b.readPage(), len(b.page) > 0 && !b.sendNext():
+		case len(b.page) == 0 && !b.readPage(), len(b.page) > 0 && !b.sendNext(queue):
 			return false
 		}
 	}
@@ -104,7 +105,7 @@ func (b *importedBacklog) readPage() bool {
 }
 
 // sendNext sends the first message of b.page, and reports whether the task can continue.
-func (b *importedBacklog) sendNext() bool {
+func (b *importedBacklog) sendNext(queue *backlog) bool {
 	if b.page[0].Topic != b.Topic {
 		return b.sendOwn()
 	}
@@ -122,7 +123,7 @@ func (b *importedBacklog) sendNext() bool {
 	}
 	b.out.mu.Lock()
 	defer b.out.mu.Unlock()
-	if !b.mayContinueLocked() || (!skip && !b.deliverLocked(&rec)) {
+	if !b.mayContinueLocked() || (!skip && !b.deliverLocked(&rec, queue)) {
 		b.out.awaitRoomLocked()
 		if heldSize(&b.page[0]) > importedPageBytes { // no budget counts it, so it waits in the log
 			b.page, b.pageEnds = nil, b.page[0].Offset
@@ -158,7 +159,7 @@ func (b *importedBacklog) sendOwn() bool {
 
 // deliverLocked sends rec, or drops it if the client must not receive it. It returns false
 // if the message has to wait.
-func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
+func (b *importedBacklog) deliverLocked(rec *store.Record, queue *backlog) bool {
 	if rec.QoS == 2 && !waitsInLog(rec.Position, rec.QoS, b.out.qos2.resumedLocked()) {
 		return true
 	}
@@ -170,9 +171,12 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 	if read == readPending || !b.out.holdPayloadLocked(rec, false) {
 		return false
 	}
-	if d := b.out.importedDeliveryLocked(rec); d.qos > 0 {
+	switch d := b.out.importedDeliveryLocked(rec); {
+	case b.Size > 0 && !queue.countQueuedLocked(rec): // the source of an import had its own limit
+		b.out.drop(rec, drop.QueueLimit)
+	case d.qos > 0:
 		b.out.send(rec, &d)
-	} else {
+	default:
 		for i := range d.countPackets() {
 			b.out.writeQoS0Locked(rec, d.packet(i))
 		}
@@ -185,7 +189,7 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 // decided when it was queued, and it is delivered even if no subscription matches any longer.
 func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	// The subscriptions start after the carrier, so only a record without an offset matches them.
-	matching, _ := out.mergeMatchingLocked(&store.Record{Position: store.Position{Offset: -1}, Topic: rec.Topic, QoS: rec.QoS})
+	matching, _ := out.mergeMatchingLocked(&store.Record{Position: noPosition, Topic: rec.Topic, QoS: rec.QoS, Origin: rec.Origin})
 	// An export does not say which group a message in flight came through.
 	for _, s := range out.subs.indexLocked(out.id).shared {
 		matching.withPublisher = matching.withPublisher || (s.WithPublisher && topic.Match(s.Filter, rec.Topic))

@@ -45,6 +45,5 @@ type unwrappingStore struct{ store.Store }
 
 // Get implements store.Log.
 func (s unwrappingStore) Get(at store.Position) (store.Record, error) {
-	rec, _, err := carrier.Get(s.Store, at)
-	return rec, err
+	return carrier.Get(s.Store, at)
 }

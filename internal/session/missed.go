@@ -32,7 +32,7 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 }
 
 func newMissed(log store.Log, s *Stored) (*Missed, error) {
-	p := &Missed{store: log, Stored: s, query: s.readableQuery()}
+	p := &Missed{store: log, Stored: s, query: s.ReadableQuery()}
 	if imported, ok := s.Imported(); ok {
 		if err := p.watch(imported.Topic); err != nil {
 			return nil, err
@@ -58,9 +58,9 @@ func newMissed(log store.Log, s *Stored) (*Missed, error) {
 	return p, nil
 }
 
-// readableQuery is like Query, but leaves out the topics that the session may not read. A device
+// ReadableQuery is like Query, but leaves out the topics that the session may not read. A device
 // that subscribes to # and may read only its own topics would otherwise pay for the whole fleet.
-func (p *Stored) readableQuery() *store.Query {
+func (p *Stored) ReadableQuery() *store.Query {
 	q := &store.Query{Match: p.subs.index.matches}
 	for _, sub := range p.subs.all {
 		switch {
@@ -120,7 +120,7 @@ func (p *Missed) Unacknowledged(ctx context.Context, entries []store.Inflight) i
 				continue
 			}
 
-			rec, _, err := carrier.Get(p.store, in.At)
+			rec, err := carrier.Get(p.store, in.At)
 			rec = *p.Address(&rec, in.Group)
 			if (err != nil || p.MayReceive(rec.Topic, in.Group)) && !yield(&rec, err) {
 				return
@@ -129,7 +129,7 @@ func (p *Missed) Unacknowledged(ctx context.Context, entries []store.Inflight) i
 	}
 }
 
-// ImportedBacklog returns the unsent messages that were pending when the session was imported.
+// ImportedBacklog returns the unsent messages of the session's carriers.
 func (p *Missed) ImportedBacklog(ctx context.Context) iter.Seq2[*store.Record, error] {
 	return func(yield func(*store.Record, error) bool) {
 		imported, ok := p.Imported()

@@ -33,7 +33,7 @@ type resendState struct {
 
 // resumeLocked puts the in-flight messages of a stored session into the window, and queues them.
 func (r *resender) resumeLocked(old *store.Session) {
-	for _, in := range orderForResend(old.Inflight) {
+	for _, in := range orderForResend(old) {
 		r.out.window.Restore(inflight.Entry{Inflight: in, Recorded: true, Resumed: true})
 	}
 	r.queueWindowLocked()
@@ -127,10 +127,11 @@ func (r *resender) shrinkLocked() {
 // PUBRECs, followed by the PUBLISH packets of each QoS in their original order [MQTT-4.6.0-1]
 // [MQTT-4.6.0-4]. The store preserves both orders. Offsets are used only to interleave QoS 1 with
 // QoS 2 within each queue, because offsets in different queues do not show which message is older.
-func orderForResend(stored []store.Inflight) []store.Inflight {
+// The exception is a carrier, which is older than any other message.
+func orderForResend(s *store.Session) []store.Inflight {
 	var all, qos1, qos2 []store.Inflight
 	offsets2 := map[store.Queue][]int64{} // of the messages in qos2
-	for _, in := range stored {
+	for _, in := range s.Inflight {
 		switch {
 		case in.Released:
 			all = append(all, in)
@@ -141,8 +142,16 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 			offsets2[in.At.Queue] = append(offsets2[in.At.Queue], in.At.Offset)
 		}
 	}
+
+	carriers, _ := s.Imported()
+	isCarried := func(in store.Inflight) bool { return in.At.Queue == carriers.Queue && in.At.Offset < carriers.To }
 	for len(qos1) > 0 && len(qos2) > 0 {
-		if rivals := offsets2[qos1[0].At.Queue]; len(rivals) == 0 || qos1[0].At.Offset <= rivals[0] {
+		rivals := offsets2[qos1[0].At.Queue]
+		isQoS1Next := len(rivals) == 0 || qos1[0].At.Offset <= rivals[0]
+		if isCarried(qos1[0]) != isCarried(qos2[0]) {
+			isQoS1Next = isCarried(qos1[0])
+		}
+		if isQoS1Next {
 			all, qos1 = append(all, qos1[0]), qos1[1:]
 		} else {
 			q := qos2[0].At.Queue
@@ -235,11 +244,11 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 		return true
 	}
 
-	rec, imported, err := carrier.Get(r.out.env.opts.Store, e.At)
+	rec, err := carrier.Get(r.out.env.opts.Store, e.At)
 	if err == nil {
 		r.prefetchAfter(&rec)
 	}
-	switch r.finishRead(e, &rec, imported, err) {
+	switch r.finishRead(e, &rec, err) {
 	case publishHandled:
 	case publishWaits:
 		return false
@@ -277,7 +286,7 @@ const (
 
 // finishRead acts on the result of reading the message of e. The checks and the write share one
 // critical section, so that no PUBREC can be handled between them.
-func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported bool, err error) publishResult {
+func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, err error) publishResult {
 	r.out.mu.Lock()
 	defer r.out.mu.Unlock()
 
@@ -298,12 +307,12 @@ func (r *resender) finishRead(e *inflight.Entry, rec *store.Record, imported boo
 	case err != nil:
 		return publishUnreadable
 	}
-	return r.resendPublishLocked(e, rec, imported)
+	return r.resendPublishLocked(e, rec)
 }
 
 // resendPublishLocked sends or drops the message of e, unless it has to wait for the authorization
 // server, the copies of another message or the payload budget.
-func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record, imported bool) publishResult {
+func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record) publishResult {
 	// The subscriptions and permissions may have changed since the first delivery, or even during
 	// the read, so the current ones decide.
 	*rec = *r.out.addressResendLocked(rec, e.Group)
@@ -321,7 +330,7 @@ func (r *resender) resendPublishLocked(e *inflight.Entry, rec *store.Record, imp
 		r.out.drop(rec, why)
 	}
 
-	d := r.redeliveryLocked(rec, e, imported)
+	d := r.redeliveryLocked(rec, e)
 	switch {
 	case requeue:
 		return publishReturned
@@ -375,11 +384,11 @@ func (r *resender) isBlockedByDeferredLocked(q store.Queue) bool {
 
 // redeliveryLocked reconstructs the original delivery of e from the current subscriptions, and sets
 // DUP.
-func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, imported bool) delivery {
+func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
 	var d delivery
 	if s := r.out.subs.find(e.Group); s != nil {
 		d = r.out.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
-	} else if imported {
+	} else if rec.Carried {
 		d = r.out.importedDeliveryLocked(rec)
 	} else if e.Group == "" {
 		d, _ = r.out.mergeMatchingLocked(rec)

@@ -45,7 +45,7 @@ func TestResendInterleavesWithinEachQueue(t *testing.T) {
 	other := store.Inflight{PacketID: 1, QoS: 2, At: store.Position{Queue: 1, Offset: 900}}
 	will := store.Inflight{PacketID: 2, QoS: 2, At: store.Position{Queue: 2, Offset: 5}}
 	online := store.Inflight{PacketID: 3, QoS: 1, At: store.Position{Queue: 2, Offset: 6}}
-	for i, in := range orderForResend([]store.Inflight{online, other, will}) {
+	for i, in := range orderForResend(&store.Session{Inflight: []store.Inflight{online, other, will}}) {
 		if int(in.PacketID) != i+1 {
 			t.Errorf("resend %d has the packet ID %d", i+1, in.PacketID)
 		}
@@ -86,5 +86,15 @@ func TestResendKeepsTheOrderAcrossQoS(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestCarriersAreResentFirst(t *testing.T) {
+	carriers := store.Imported{Topic: store.ReservedLevel + "/run/1", Queue: 1, From: 50, To: 51}
+	carried := store.Inflight{PacketID: 1, QoS: 2, At: store.Position{Queue: 1, Offset: 50}}
+	later := store.Inflight{PacketID: 2, QoS: 1, At: store.Position{Queue: 2, Offset: 7}}
+	s := &store.Session{Subscriptions: []store.Subscription{carriers.Subscription()}, Inflight: []store.Inflight{later, carried}}
+	if order := orderForResend(s); order[0] != carried {
+		t.Errorf("the order is %+v", order)
 	}
 }

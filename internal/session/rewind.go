@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The errors of a rewind, in addition to ErrRewindTime and the store's errors.
@@ -135,7 +136,10 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	}
 	var changes []store.Change
 	if err == nil {
-		changes = append(t.moveSubscriptions(s), t.settleInflight(s)...)
+		changes, err = t.skipRenewed(ctx, s)
+	}
+	if err == nil {
+		changes = slices.Concat(changes, t.moveSubscriptions(s), t.settleInflight(s))
 	}
 	return cmp.Or(err, m.changeAll(append(changes, *m.restoringDetach(s))))
 }
@@ -151,24 +155,43 @@ func voidSent2From(s *store.Session, from []store.Position) (changes []store.Cha
 	return changes
 }
 
+// skipRenewed returns the change that removes the messages before the target from a renewed backlog.
+// Their positions do not show that, because the carriers are younger than their messages.
+func (t *rewindTarget) skipRenewed(ctx context.Context, s *store.Session) ([]store.Change, error) {
+	b, _ := s.Imported()
+	if b.Size == 0 {
+		return nil, nil
+	}
+	for wrapped, err := range b.Scan(t.log).Records(ctx) {
+		var rec store.Record
+		if err == nil {
+			rec, err = carrier.Unwrap(t.log, wrapped)
+		}
+		if err != nil && !errors.Is(err, store.ErrExpired) {
+			return nil, err
+		}
+		if err == nil && rec.Order.Time >= t.since {
+			break
+		}
+		b.From = wrapped.Offset + 1
+	}
+	return []store.Change{subscribing(s.Client, b.Subscription())}, nil
+}
+
 // moveSubscriptions moves s.Cursor, and returns the changes that make the subscriptions start at
 // the target.
 func (t *rewindTarget) moveSubscriptions(s *store.Session) (changes []store.Change) {
 	if imported, ok := s.Imported(); ok {
-		s.Cursor = replacePositions(s.Cursor, t.byFilter[imported.Topic]...)
+		s.Cursor = cursor.Replace(s.Cursor, t.byFilter[imported.Topic]...)
 	}
 	for sub := range s.Filters() {
 		if to, moves := t.byFilter[sub.Filter]; moves {
-			s.Cursor = replacePositions(s.Cursor, to...)
-			sub.Start, sub.Since = replacePositions(sub.Start, to...), t.since
+			s.Cursor = cursor.Replace(s.Cursor, to...)
+			sub.Start, sub.Since = cursor.Replace(sub.Start, to...), t.since
 			changes = append(changes, subscribing(s.Client, *sub))
 		}
 	}
 	return changes
-}
-
-func replacePositions(old []store.Position, with ...store.Position) []store.Position {
-	return append(slices.DeleteFunc(slices.Clone(old), func(p store.Position) bool { return cursor.Has(with, p.Queue) }), with...)
 }
 
 // settleInflight ends the unacknowledged deliveries that the rewind skips. The others are still

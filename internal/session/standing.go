@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/receipt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -38,7 +39,11 @@ func (m *Manager) StandingOf(client string, rec *store.Record) (Standing, error)
 	if slices.ContainsFunc(stored.Inflight, func(in store.Inflight) bool { return in.At == rec.Position && !in.Released }) {
 		return InFlight, nil
 	}
-	switch due, err := m.isDue(stored, rec); {
+	due, err := m.isDue(stored, rec)
+	if err == nil && !due {
+		due, err = m.isRenewed(stored, rec)
+	}
+	switch {
 	case err != nil || !due:
 		return NotDue, err
 	case stored.ConnectedElsewhere:
@@ -75,6 +80,24 @@ func (m *Manager) isDue(s *store.Session, rec *store.Record) (bool, error) {
 	}
 	from, err := cursor.Locate(m.opts.Store, *c)
 	return from.Offset <= rec.Offset, err
+}
+
+// isRenewed reports whether a command is waiting in the carriers of a renewed backlog.
+func (m *Manager) isRenewed(s *store.Session, rec *store.Record) (bool, error) {
+	if b, _ := s.Imported(); b.Size == 0 || !receipt.IsMarked(rec) {
+		return false, nil
+	}
+	missed, err := m.Missed(s)
+	if err != nil {
+		return false, err
+	}
+	defer missed.Close()
+	for pending, err := range missed.ImportedBacklog(m.counting.ctx) {
+		if err != nil || pending.Origin == rec.Origin {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 func (m *Manager) standingIfConnected(client string, rec *store.Record) (_ Standing, found bool) {

@@ -4,9 +4,9 @@ package store
 // for a node that announces none. Each version has the features of all earlier ones.
 type Version int64
 
-// CurrentVersion is the version that this code implements, as do the releases 0.6 and 0.7. A change
-// that those nodes would misread needs a new version, and a Feature to ask for it.
-const CurrentVersion Version = 9
+// CurrentVersion is the version that this code implements. A change that the nodes of the last
+// release would misread needs a new version, and a Feature to ask for it.
+const CurrentVersion Version = 10
 
 // Feature is something that a node may use only while all live nodes support it. Its value is the
 // first Version that does.
@@ -38,6 +38,9 @@ const (
 	// 0.6
 	FeatureQuotas  Feature = 9 // quotas of units in all groups
 	FeatureChannel Feature = 9 // the Channel between the nodes
+
+	// 0.9
+	FeatureRenewals Feature = 10 // the node can renew sessions, which all versions can then resume
 )
 
 // Supports reports whether a node of this version has the feature.

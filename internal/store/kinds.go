@@ -194,11 +194,15 @@ type Imported struct {
 	Topic    string
 	Queue    Queue
 	From, To int64 // To is exclusive
+	// Size is 0 after an import. If the carriers hold the session's own earlier backlog (see package
+	// renewal), it is their approximate size in bytes.
+	Size int
 }
 
 // Subscription returns the pseudo subscription that stores b. Start holds both ends of the range.
 func (b Imported) Subscription() Subscription {
-	return Subscription{Filter: b.Topic, QoS: 1, Start: []Position{{Queue: b.Queue, Offset: b.From}, {Queue: b.Queue, Offset: b.To}}}
+	ends := []Position{{Queue: b.Queue, Offset: b.From}, {Queue: b.Queue, Offset: b.To}}
+	return Subscription{Filter: b.Topic, QoS: 1, Start: ends, ID: uint32(b.Size)} //nolint:gosec // a few megabytes
 }
 
 // Query returns a query for the carriers of b.
@@ -218,7 +222,7 @@ func (s *Session) Imported() (b Imported, ok bool) {
 		if len(sub.Start) != 2 {
 			continue
 		}
-		b = Imported{Topic: sub.Filter, Queue: sub.Start[0].Queue, From: sub.Start[0].Offset, To: sub.Start[1].Offset}
+		b = Imported{Topic: sub.Filter, Queue: sub.Start[0].Queue, From: sub.Start[0].Offset, To: sub.Start[1].Offset, Size: int(sub.ID)}
 		for _, at := range s.Cursor {
 			if at.Queue == b.Queue {
 				b.From = max(b.From, at.Offset)

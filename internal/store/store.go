@@ -182,6 +182,7 @@ type Record struct {
 	Queued, HasEarlyCopy bool
 
 	NotRetained bool // see Message
+	Carried     bool // the position is that of a carrier, which contains the message
 
 	Origin  uint64
 	Expires int64 // Unix milliseconds, or 0 if the message never expires

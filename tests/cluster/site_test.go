@@ -43,8 +43,7 @@ func startSite(t *testing.T, devices int, set ...string) *site {
 func startSiteOn(t *testing.T, c *rocketmqtest.Cluster, devices int, set ...string) *site {
 	t.Helper()
 	s := &site{cluster: c, monitor: newMonitor("monitor")}
-	// With longer sessions, doctor would always name the brokers because of their fileReservedTime.
-	o := willOptions(s.cluster, broker.Failover(), append(set, "maxSessionExpiry=1d")...)
+	o := willOptions(s.cluster, broker.Failover(), set...)
 	o.NoRace, o.Exporter = true, true
 	s.nodes = startNodes(t, 3, o)
 	s.workload = newWorkload(t, addresses(s.nodes))

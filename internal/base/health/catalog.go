@@ -271,6 +271,7 @@ var (
 		Hint: "if this is one client, find out why it keeps reconnecting, and give it a fixed client ID; " +
 			"if several devices share the address, make them send DISCONNECT before they sleep",
 	})
+	BacklogExpiring   = Clients.declare(Kind{Name: "BacklogExpiring", Link: "/storage"})
 	Flapping          = Clients.declare(Kind{Name: "Flapping"})
 	SubscriberStalled = Clients.declare(Kind{Name: "SubscriberStalled"})
 	GrowingLag        = Clients.declare(Kind{Name: "GrowingLag"})

@@ -117,15 +117,15 @@ func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) 
 	return nil
 }
 
-// addImported adds the messages that were pending when the session was imported. They have no time,
-// so they sort first, which is also when they are sent.
+// addImported adds the messages of the session's carriers. Those from an import have no time, so
+// they sort first, which is also when they are sent.
 func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed) error {
 	for rec, err := range missed.ImportedBacklog(ctx) {
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			return err
 		}
 		if err == nil && !c.hasExpired(rec) {
-			c.add(rec, 0)
+			c.add(rec, rec.Order.Time)
 		}
 		if !c.wantsMore(c.Count) {
 			break
@@ -184,8 +184,8 @@ func (c *backlogCount) add(rec *store.Record, stored int64) {
 	i, _ := slices.BinarySearchFunc(c.first, stored+1, func(m logged, t int64) int { return cmp.Compare(m.time, t) })
 	if i < c.limit {
 		m := logged{rec.Position, stored, seenOf(c.clock, rec, logID(rec.Position), maxShownPayload)}
-		if rec.Order.Time == 0 {
-			m.seen.ID = "" // the position of an imported message holds only its carrier
+		if rec.Carried {
+			m.seen.ID = "" // the position holds only the carrier
 		}
 		c.first = slices.Insert(c.first[:min(len(c.first), c.limit-1)], i, m)
 	}

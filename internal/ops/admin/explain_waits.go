@@ -91,7 +91,7 @@ func (e *explainer) subscribes(id string) bool {
 func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 	oldest := ""
 	if t.InFlight {
-		if rec, _, err := carrier.Get(e.a.opts.Store, t.At); err == nil {
+		if rec, err := carrier.Get(e.a.opts.Store, t.At); err == nil {
 			oldest = rec.For(e.topic, nil).Topic
 		}
 	}

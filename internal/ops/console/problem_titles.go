@@ -73,6 +73,7 @@ var problemTitles = map[string]string{
 	health.Flapping.Name:             "A client cannot stay connected",
 	health.ShortConnections.Name:     "Connections keep breaking",
 	health.SubscriberStalled.Name:    "A subscriber has stopped taking messages",
+	health.BacklogExpiring.Name:      "RocketMQ is going to delete pending messages",
 	health.GrowingLag.Name:           "A subscriber is falling behind",
 	health.GroupUnattended.Name:      "A group has a growing backlog and no worker",
 	health.MessagesWaiting.Name:      "Messages are delayed",

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
@@ -47,7 +46,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 }
 
 func (e *exporter) writeInflight(r *session.Stored) error {
-	for _, in := range inResendOrder(r.Inflight) {
+	for _, in := range r.Resends() {
 		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID}
 		written, err := false, error(nil)
 		if !in.Released {
@@ -67,35 +66,17 @@ func (e *exporter) writeInflight(r *session.Stored) error {
 
 // writeResend writes a message that is in flight, unless it is deleted or no longer permitted.
 func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfile.Pending) (written bool, err error) {
-	rec, imported, err := carrier.Get(e.Store, in.At)
+	rec, err := carrier.Get(e.Store, in.At)
 	rec = *r.Address(&rec, in.Group)
 	if err == nil && r.MayReceive(rec.Topic, in.Group) {
 		_, retain, _ := r.Unsent(&rec)
 		// A group's message was imported with the flag that it was published with.
-		p.Retain = in.Retained || (imported && in.Group == "" && rec.Retain) || retain
+		p.Retain = in.Retained || (rec.Carried && in.Group == "" && rec.Retain) || retain
 		p.Copy = exportfile.NewCopy(in.Copy)
 		err = e.writePending(p, &rec)
 		written = err == nil
 	}
 	return written, e.leaveOutIfDeleted(r.Client, err)
-}
-
-// inResendOrder interleaves a session's QoS 1 and 2 messages by offset, as a resumed session does.
-// The store lists the released messages first, then those with QoS 1, and then those with QoS 2.
-func inResendOrder(stored []store.Inflight) (all []store.Inflight) {
-	split := slices.IndexFunc(stored, func(in store.Inflight) bool { return in.QoS == 2 && !in.Released })
-	if split < 0 {
-		return stored
-	}
-	first, qos2 := stored[:split], stored[split:]
-	for len(first) > 0 && len(qos2) > 0 {
-		if first[0].Released || first[0].At.Offset <= qos2[0].At.Offset {
-			all, first = append(all, first[0]), first[1:]
-		} else {
-			all, qos2 = append(all, qos2[0]), qos2[1:]
-		}
-	}
-	return slices.Concat(all, first, qos2)
 }
 
 // writeImported writes the messages that an earlier import left for the session.
@@ -109,7 +90,7 @@ func (e *exporter) writeImported(r *session.Stored) error {
 	if err := s.watch(e.Store, b.Topic); err != nil {
 		return err
 	}
-	s.ends = map[store.Queue]int64{b.Queue: b.To}
+	s.ends = []store.Position{{Queue: b.Queue, Offset: b.To}}
 	return e.run(&s, func(wrapped *store.Record) error {
 		if carrier.WasSent(wrapped) {
 			return nil

@@ -66,7 +66,7 @@ func (e *exporter) writeGroup(g *store.Group) error {
 			continue
 		}
 		handled[at] = true
-		rec, _, err := carrier.Get(e.Store, at)
+		rec, err := carrier.Get(e.Store, at)
 		if err == nil {
 			err = write(rec.For(filter, nil))
 		}

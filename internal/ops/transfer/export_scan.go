@@ -3,16 +3,9 @@ package transfer
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-)
-
-// A node reads a queue only as far as it has tailed it, which can briefly be less than its end.
-const (
-	stallTimeout = 30 * time.Second
-	stallPoll    = 10 * time.Millisecond
 )
 
 // scan reads the backlog of a session or group, from its cursors to the current end of the log.
@@ -20,7 +13,7 @@ type scan struct {
 	owner   string // a client ID or a group's filter
 	query   *store.Query
 	cursors cursor.List
-	ends    map[store.Queue]int64
+	ends    []store.Position
 	watched []string
 }
 
@@ -31,12 +24,7 @@ func (s *scan) watch(log store.Log, filter string) error {
 		return err
 	}
 	s.watched = append(s.watched, filter)
-	if s.ends == nil {
-		s.ends = map[store.Queue]int64{}
-	}
-	for _, end := range ends {
-		s.ends[end.Queue] = end.Offset
-	}
+	s.ends = cursor.Replace(s.ends, ends...)
 	if cursor.AnyUnavailable(log, log.Queues(filter), ends) {
 		return fmt.Errorf("a broker with messages for %.200q is not responding: %w", filter, store.ErrUnavailable)
 	}
@@ -52,48 +40,22 @@ func (s *scan) unwatch(log store.Log) {
 // run calls visit for each message that the scan's query matches. It merges the queues, oldest
 // message first.
 func (e *exporter) run(s *scan, visit func(*store.Record) error) error {
-	for progressed := time.Now(); ; {
-		// A queue without an end no longer exists.
-		s.cursors = slices.DeleteFunc(s.cursors, func(c cursor.Cursor) bool { return c.Next >= s.ends[c.Queue] })
-		if err := e.ctx.Err(); err != nil || len(s.cursors) == 0 {
-			return err
+	// A queue without an end no longer exists.
+	isFinished := func(c cursor.Cursor) bool { return !store.Position{Queue: c.Queue, Offset: c.Next}.Below(s.ends) }
+	s.cursors = slices.DeleteFunc(s.cursors, isFinished)
+	for page, err := range s.cursors.Merge(e.ctx, e.Store, s.query, s.ends) {
+		if err == nil && page.Missed > 0 {
+			err = e.w.LeaveOut("backlog segment", s.owner, reasonDeleted)
 		}
-		page, _, err := cursor.ReadPage(e.Store, s.cursors, s.query, cursor.PageBytes)
+		for i := 0; err == nil && i < len(page.Records); i++ {
+			if rec := &page.Records[i]; rec.Below(s.ends) {
+				err = visit(rec)
+			}
+		}
 		if err != nil {
 			return err
 		}
-		if page == nil {
-			continue
-		}
-		if err := e.visitPage(s, page, visit); err != nil {
-			return err
-		}
-		switch {
-		case !slices.Equal(page.From, page.Next):
-			progressed = time.Now()
-		case time.Since(progressed) > stallTimeout:
-			return fmt.Errorf("reading the log made no progress for %v: %w", stallTimeout, store.ErrUnavailable)
-		default:
-			time.Sleep(stallPoll)
-		}
+		s.cursors = slices.DeleteFunc(s.cursors, isFinished)
 	}
-}
-
-func (e *exporter) visitPage(s *scan, page *cursor.Page, visit func(*store.Record) error) error {
-	if page.Missed > 0 {
-		if err := e.w.LeaveOut("backlog segment", s.owner, reasonDeleted); err != nil {
-			return err
-		}
-	}
-	for i := range page.Records {
-		if rec := &page.Records[i]; rec.Offset < s.ends[rec.Queue] {
-			if err := visit(rec); err != nil {
-				return err
-			}
-		}
-	}
-	for _, at := range page.Next {
-		*s.cursors.Find(at.Queue) = cursor.Cursor{Queue: at.Queue, Next: at.Offset}
-	}
-	return nil
+	return e.ctx.Err()
 }

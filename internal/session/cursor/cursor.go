@@ -274,3 +274,8 @@ func (l List) Join(p *Page, next func(store.Queue) int64, tries *uint8) {
 func Has(v []store.Position, q store.Queue) bool {
 	return slices.ContainsFunc(v, func(p store.Position) bool { return p.Queue == q })
 }
+
+// Replace returns a copy of v in which the given positions replace those of their queues.
+func Replace(v []store.Position, with ...store.Position) []store.Position {
+	return append(slices.DeleteFunc(slices.Clone(v), func(p store.Position) bool { return Has(with, p.Queue) }), with...)
+}

@@ -1,4 +1,5 @@
-// Package carrier stores imported messages in the log without publishing them.
+// Package carrier stores messages in the log without publishing them. They come from an import, or
+// from a backlog that RocketMQ is about to delete.
 //
 // A session is a cursor into a shared log, so an imported message that is appended under its own
 // topic would reach every matching subscription. Instead, it is wrapped in a carrier: an ordinary
@@ -16,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -73,6 +75,36 @@ func Wrap(topic string, d Delivery, m *store.Message) *store.Message {
 	return &store.Message{Topic: topic, Payload: append(b, m.Payload...), QoS: 1, Expires: m.Expires, Tag: tag, Publisher: m.Publisher}
 }
 
+// The details of a message that was in the log before are its store time and its origin, followed by
+// store.Record.ShownAs. They are the carrier's own Correlation Data, which earlier versions ignore.
+const detailsSize = 16
+
+// WrapRecord is like Wrap, for a stored message. The result shares no memory with rec.
+func WrapRecord(topic string, d Delivery, rec *store.Record) *store.Message {
+	wrapped := Wrap(topic, d, &store.Message{
+		Topic: rec.Topic, Payload: rec.Payload, Forward: rec.Forward, Expires: rec.Expires, Publisher: rec.Publisher.Clone(),
+	})
+	details := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(rec.Order.Time)), rec.Origin)
+	if rec.ShownAs != nil {
+		details = append(details, *rec.ShownAs...)
+	}
+	wrapped.Forward = (&mqtt.Properties{CorrelationData: details}).Append(nil)
+	return wrapped
+}
+
+// restoreDetails undoes WrapRecord, given the properties of the carrier.
+func restoreDetails(rec *store.Record, forward []byte) {
+	var p mqtt.Properties
+	if p.Decode(forward) != nil || len(p.CorrelationData) < detailsSize {
+		return
+	}
+	details := p.CorrelationData
+	rec.Order.Time, rec.Origin = int64(binary.BigEndian.Uint64(details)), binary.BigEndian.Uint64(details[8:])
+	if len(details) > detailsSize {
+		rec.ShownAs = new(string(details[detailsSize:]))
+	}
+}
+
 // Refer returns a carrier for the message that the carrier at body contains.
 func Refer(topic string, d Delivery, body store.Position) *store.Message {
 	b := append(make([]byte, 0, headerSize+positionSize), version, d.flags()|flagRefers)
@@ -106,7 +138,7 @@ type Getter interface {
 // Unwrap returns the message of the carrier rec. The result keeps the carrier's position. Errors
 // are the same as for store.Log.Get.
 func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
-	b, expires, by := rec.Payload, rec.Expires, rec.Publisher
+	content := rec
 	if at := ContentAt(rec); at != rec.Position {
 		body, err := log.Get(at)
 		if err != nil {
@@ -116,16 +148,18 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if body.Topic != BodiesOf(rec.Topic) {
 			return store.Record{}, fmt.Errorf("the imported message at offset %d: %w", body.Offset, store.ErrExpired)
 		}
-		b, expires, by = body.Payload, body.Expires, body.Publisher
+		content = &body
 	}
-	if len(b) >= headerSize && b[0] == version && b[1]&flagRefers == 0 {
+	if b := content.Payload; len(b) >= headerSize && b[0] == version && b[1]&flagRefers == 0 {
 		name, rest := cutField(b[headerSize:])
 		forward, payload := cutField(rest)
 		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
-			return store.Record{
-				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: expires,
-				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: by,
-			}, nil
+			message := store.Record{
+				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: content.Expires,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: content.Publisher, Carried: true,
+			}
+			restoreDetails(&message, content.Forward)
+			return message, nil
 		}
 	}
 	return store.Record{}, fmt.Errorf("the imported message at offset %d: %w", rec.Offset, store.ErrCorrupt)
@@ -142,11 +176,10 @@ func cutField(b []byte) (field, rest []byte) {
 }
 
 // Get is like store.Log.Get, but unwraps the record if it is a carrier.
-func Get(log Getter, at store.Position) (rec store.Record, imported bool, err error) {
-	rec, err = log.Get(at)
+func Get(log Getter, at store.Position) (store.Record, error) {
+	rec, err := log.Get(at)
 	if err != nil || !store.IsReservedTopic(rec.Topic) {
-		return rec, false, err
+		return rec, err
 	}
-	rec, err = Unwrap(log, &rec)
-	return rec, true, err
+	return Unwrap(log, &rec)
 }

@@ -86,7 +86,7 @@ func (s *Store) build() {
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Steady.SystemTime,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
 		NeverFailOver: o.NeverFailOver, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
-		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
+		BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		RegistryTopic: o.Prefix.Registry(), OptionalTopic: o.Prefix.Nodes(), Group: o.Group,
 		QueuesOf:         func(topic string) int32 { return cmp.Or(s.registry.QueuesOfSuccessor(topic), o.queuesOf(topic)) },
 		RouteChanged:     func(topic string) { s.source.RouteChanged(topic) },

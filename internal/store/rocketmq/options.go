@@ -33,11 +33,8 @@ type Options struct {
 	// its own.
 	Problems *health.Tracker
 
-	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]
-	// SessionExpiry is the maximum session expiry interval. It is used only to log a warning if it
-	// exceeds the brokers' retention. A negative value means no limit.
-	SessionExpiry time.Duration
-	Timers        sessionlog.Timers // timing of failure detection and session handoff
+	Prefix registry.Prefix   // prefix of the system topics [MQTT_SYS_]
+	Timers sessionlog.Timers // timing of failure detection and session handoff
 	// Called before Append blocks; see server.Server.BeforeWait [none].
 	BeforeWait      func()
 	FinalizeUpgrade bool           // see sessionlog.Options.Finalize

@@ -1,9 +1,12 @@
 package sessionlog
 
 import (
+	"strconv"
+
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -28,25 +31,32 @@ func (qu *queue) isResponsibleLocked(key string, h *head) bool {
 	if p := qu.peers[h.owner]; h.owner != 0 && (p == nil || !p.fenced) {
 		return h.owner == me
 	}
-	return qu.isChosenLocked(key, me)
+	return qu.isChosenLocked(key, me, 0)
 }
 
 // Chosen reports whether the rendezvous hash assigns key to this node, among the nodes that it
 // believes to be alive. It returns false until this node serves the key's queue.
-func (c *Core) Chosen(key string) bool { return c.queues.of(key).isChosen(key) }
+func (c *Core) Chosen(key string) bool { return c.queues.of(key).isChosen(key, 0) }
 
-func (qu *queue) isChosen(key string) bool {
-	qu.readMu.Lock()
-	defer qu.readMu.Unlock()
-	return qu.serving && qu.isChosenLocked(key, qu.writer.nodeID(qu.number))
+// ChosenFor is like Chosen, for a task that one node does for the whole cluster. Only the nodes
+// that support the feature take part.
+func (c *Core) ChosenFor(f store.Feature) bool {
+	key := strconv.Itoa(int(f))
+	return c.queues.of(key).isChosen(key, f)
 }
 
-// isChosenLocked implements Chosen for a key in this queue, given this node's ID. readMu must be
-// held.
-func (qu *queue) isChosenLocked(key string, me uint64) bool {
+func (qu *queue) isChosen(key string, needs store.Feature) bool {
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	return qu.serving && qu.isChosenLocked(key, qu.writer.nodeID(qu.number), needs)
+}
+
+// isChosenLocked implements Chosen for a key in this queue, given this node's ID. needs may be 0.
+// readMu must be held.
+func (qu *queue) isChosenLocked(key string, me uint64, needs store.Feature) bool {
 	best, bestWeight := me, rendezvousWeight(key, me)
 	for node, p := range qu.peers {
-		if w := rendezvousWeight(key, node); !p.fenced && (w > bestWeight || (w == bestWeight && node > best)) {
+		if w := rendezvousWeight(key, node); !p.fenced && p.version.Supports(needs) && (w > bestWeight || (w == bestWeight && node > best)) {
 			best, bestWeight = node, w
 		}
 	}

@@ -217,7 +217,7 @@ func (f *willFinder) Expired(now time.Time, max int) ([]string, error) {
 
 	var overdue []string
 	own, err := view.Expired(f.view.db, now, max, func(key string, due int64) (bool, error) {
-		if f.queues.of(key).isChosen(key) { // an expired session has no owner
+		if f.queues.of(key).isChosen(key, 0) { // an expired session has no owner
 			return f.mustWait(key, due, now)
 		}
 		if len(overdue) == max || now.UnixMilli()-due < expiryGrace.Milliseconds() {

@@ -32,8 +32,6 @@ type Cluster struct {
 	// Broker and cluster names; nil until known; copy-on-write.
 	reservedNames atomic.Pointer[map[string]struct{}]
 	durability    atomic.Pointer[durability] // the failures that acknowledged messages survive
-	// Message retention by broker name; used only by CheckDurability.
-	retention map[string]time.Duration
 	// Last known durability settings by broker name; used only by CheckDurability.
 	brokerDurability map[string]brokerDurability
 	// Set of missingTopic keys that RestoreIfMissing is working on.
@@ -77,9 +75,7 @@ type Options struct {
 	QueueFailover time.Duration // see rocketmq.Options
 	NeverFailOver bool          // see rocketmq.Options
 	// RouteInterval is the interval between route refreshes for topics in use.
-	RouteInterval time.Duration
-	// SessionExpiry is the maximum session expiry interval. Negative means no limit.
-	SessionExpiry   time.Duration
+	RouteInterval   time.Duration
 	RequireSendOK   bool              // see rocketmq.Options
 	ReplacedBrokers map[string]string // see rocketmq.Options
 
@@ -118,8 +114,8 @@ type Stats struct {
 func New(o Options) *Cluster {
 	c := &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
-		retention: map[string]time.Duration{}, refreshNow: make(chan struct{}, 1),
-		brokers: map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
+		refreshNow: make(chan struct{}, 1),
+		brokers:    map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
 		absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
 	}
 	for name := range o.ReplacedBrokers {

@@ -91,7 +91,6 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 		k := before
 		if err == nil || IsDenied(err) { // After any other error, keep the last known settings.
 			k = parseDurability(conf)
-			c.warnAboutRetention(b.Name, conf)
 			size, _ := strconv.ParseUint(conf["maxMessageSize"], 10, 31) // 0 if it is missing
 			b.maxMessageSize.Store(int32(size))
 			b.storeWait.Store(int64(storeWaitOf(conf)))

@@ -12,7 +12,7 @@ import (
 )
 
 const proxyHint = "check yourself that flushDiskType is SYNC_FLUSH if messages must survive a power loss, " +
-	"that fileReservedTime is at least 72 hours and maxSessionExpiry, that slaveTimeout is about 500 if masters wait for slaves, " +
+	"that fileReservedTime is at least 72 hours, that slaveTimeout is about 500 if masters wait for slaves, " +
 	"and that the clocks are synchronized"
 
 // listBrokers fetches the broker list. A proxy has none, so the route of the registry stands in for

@@ -49,7 +49,7 @@ type retention struct {
 	reserved time.Duration // the broker's fileReservedTime; written under renewal.mu
 	asked    time.Time     // when fileReservedTime was last requested
 	first    int64         // last seen minimum offset of the queue that retentionProbeQueue returns
-	// store time of the broker's oldest message; 0 if it has deleted none
+	// store time of the broker's oldest message; 0 if it has deleted none; written under renewal.mu
 	oldestAt int64
 	cutoff   view.RefreshCutoff // cutoff of the current or last rewrite; guarded by renewal.mu
 }
@@ -121,6 +121,7 @@ func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool
 }
 
 // ShortestRetention returns the lowest fileReservedTime among the brokers, as far as it is known.
+// If a broker has deleted younger messages, it returns the age of that broker's oldest one.
 func (r *Registry) ShortestRetention() time.Duration {
 	masters := r.cluster.Masters()
 	r.renewal.mu.Lock()
@@ -128,13 +129,13 @@ func (r *Registry) ShortestRetention() time.Duration {
 	var known []time.Duration
 	for _, b := range masters {
 		if t := r.renewal.brokers[b.Name]; t != nil {
-			known = append(known, t.reserved)
+			known = append(known, min(t.reserved, time.Duration(r.now()-t.oldestAt)*time.Millisecond))
 		}
 	}
 	if known == nil {
 		return cluster.DefaultRetention
 	}
-	return slices.Min(known)
+	return max(slices.Min(known), retentionCheckInterval)
 }
 
 // fetchRetention updates and returns the retention of one broker. If the broker does not provide a
@@ -152,7 +153,7 @@ func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *reten
 	if time.Since(t.asked) > retentionConfigInterval {
 		if conf, err := r.cluster.Client.BrokerConfig(ctx, b.Addr()); err == nil {
 			r.renewal.mu.Lock()
-			t.reserved, _ = cluster.RetentionOf(conf)
+			t.reserved = cluster.RetentionOf(conf)
 			r.renewal.mu.Unlock()
 		}
 		// If access control denies the request, only the age of the oldest message is available.
@@ -161,7 +162,9 @@ func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *reten
 	if q := r.retentionProbeQueue(b); q != nil {
 		if first, err := r.cluster.Client.MinOffset(ctx, b.Addr(), q.Name.Topic, q.Name.ID); err == nil && first != t.first {
 			if oldestAt, err := r.storedAt(ctx, q, first); err == nil {
+				r.renewal.mu.Lock()
 				t.first, t.oldestAt = first, oldestAt
+				r.renewal.mu.Unlock()
 			}
 		}
 	}
