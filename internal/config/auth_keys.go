@@ -59,7 +59,11 @@ func authKeys() []Key {
 			"Password of the user that username names, for a broker that needs no passwordFile. "+
 				"It requires username, and is ignored if secretKey is set.", keepSpaces, secret),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
-			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
+			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).",
+			java, keepSpaces, secret, reloadable),
+		key(ServiceConf, "previousSecretKey", "", texts(), func(c *Config) *string { return &c.Auth.PreviousSecretKey },
+			"Key whose signatures stay valid while the devices move to secretKey. "+
+				"Clients whose key is in neither setting are disconnected. See docs/migrate/signatures.md.", keepSpaces, secret, reloadable),
 		key(ServiceConf, "bindClientId", string(auth.BindOff), bindings(), func(c *Config) *string { return &c.Auth.BindClientID },
 			"Ties the client ID to the authenticated user. With equal, the ID must be the user name. "+
 				"With prefix, it must be the user name or user:anything. "+

@@ -48,6 +48,7 @@ func TestInvalidAuthConfig(t *testing.T) {
 		`unknown key "logins"; did you mean login?`:                    {"logins=certificate", "allowAnonymous=true"},
 		"login (--set) lists file: set passwordFile":                   {"login=file"},
 		"lists jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":     {"login=jwt"},
+		"previousSecretKey (--set) is set, but secretKey is not":       {"previousSecretKey=k"},
 		"lists signature: set username and secretKey":                  {"login=signature"},
 		"certificate authentication requires TLS: set enableTlsServer": {"login=certificate"},
 		"passwordFile (--set) is set, but login (--set) accepts":       {"login=anonymous", "passwordFile=passwords"},
@@ -166,6 +167,23 @@ func TestReview(t *testing.T) {
 		i := slices.IndexFunc(review, func(e Exposure) bool { return strings.Contains(e.Text, tt.text) })
 		if i < 0 || !strings.Contains(review[i].Remedy, tt.remedy) || (review[i].Remedy == "") != (tt.remedy == "") {
 			t.Errorf("%q: %q; want %q", tt.set, review, tt.text)
+		}
+	}
+}
+
+// A signature proves its client ID, so only a listener with another method makes %c unsafe.
+func TestReviewTrustsTheClientIDOfASignature(t *testing.T) {
+	conf := confDir(t, ServiceConf, "username=u\nsecretKey=k\n", "passwords", hashedAlice, "acl", "")
+	const fleet = "listener.fleet.port=1884 listener.fleet.login=signature listener.fleet.aclFile=acl "
+	for set, warns := range map[string]bool{
+		"aclFile=acl":                        false,
+		"aclFile=acl passwordFile=passwords": true,
+		fleet + "passwordFile=passwords":     false,
+	} {
+		c, _ := mustLoad(t, Options{ConfDir: conf, Set: strings.Fields(set)})
+		review := c.Review(func(file string) bool { return file != "" })
+		if slices.ContainsFunc(review, func(e Exposure) bool { return strings.Contains(e.Text, "%c") }) != warns {
+			t.Errorf("%s: %q", set, review)
 		}
 	}
 }

@@ -51,6 +51,8 @@ func (l *loader) methodOfKey(key string) string {
 	switch {
 	case key == "username":
 		return l.methodOfUsername()
+	case key == "previousSecretKey":
+		return auth.LoginSignature
 	case matchesAny("jwt*", key):
 		return auth.LoginToken
 	case matchesAny("httpLogin* httpSuperuser* httpVhostUrl", key),

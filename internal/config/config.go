@@ -188,14 +188,16 @@ type Quotas struct {
 
 // Auth configures how clients authenticate.
 type Auth struct {
-	Methods        []string // method names from package auth, in the order in which they are tried
-	PasswordFile   string
-	CertUser       string // field of a client certificate that is used as the user name
-	Username       string // user name for the methods password and signature
-	Password       string // empty unless it is in use, with Username and without SecretKey
-	SecretKey      string // key for signature authentication
-	BindClientID   string // an auth.Binding
-	AllowAnonymous bool
+	Methods      []string // method names from package auth, in the order in which they are tried
+	PasswordFile string
+	CertUser     string // field of a client certificate that is used as the user name
+	Username     string // user name for the methods password and signature
+	Password     string // empty unless it is in use, with Username and without SecretKey
+	SecretKey    string // key for signature authentication
+	// PreviousSecretKey is also accepted. It is empty unless SecretKey is set.
+	PreviousSecretKey string
+	BindClientID      string // an auth.Binding
+	AllowAnonymous    bool
 	// anonymous clients must connect from this machine, because allowAnonymous is not set
 	LoopbackOnly bool
 	Functions    Functions

@@ -80,7 +80,7 @@ func (e effect) addListener(c *config.Config, l *config.Listener) {
 	prefix += "."
 	uses := func(method string) bool { return slices.Contains(l.Methods, method) }
 	if uses(auth.LoginPassword) || uses(auth.LoginSignature) {
-		e[prefix+"SingleUser"] = c.Auth.Username + ":" + c.Auth.Password + ":" + c.Auth.SecretKey
+		e[prefix+"SingleUser"] = c.Auth.Username + ":" + c.Auth.Password + ":" + c.Auth.SecretKey + ":" + c.Auth.PreviousSecretKey
 	}
 
 	verifies := l.TLS.HasClientCAs() || l.ProxyCertificates
@@ -184,7 +184,7 @@ func breaks(c *config.Config, l *config.Listener, key, value string) bool {
 		return (takesAnyPassword && isMeant) || (uses(auth.LoginCertificate) && hasCAs(l) && l.CertUser != value)
 	case hasPrefix("httpAcl httpResource"):
 		return l.ACLFile == "" && c.HTTP.ACL.URL == ""
-	case hasPrefix("jwt http username password secretKey"):
+	case hasPrefix("jwt http username password secretKey previousSecretKey"):
 		return takesAnyPassword && (!hasPrefix("http") || c.HTTP.ACL.URL == "")
 	case key == "aclFile":
 		return l.ACLFile != value

@@ -314,6 +314,8 @@ func companionsOf(key string) []string {
 	switch key {
 	case "rocketmqSecurityToken":
 		return []string{"rocketmqAccessKey=companion", "rocketmqSecretKey=companion"}
+	case "previousSecretKey":
+		return []string{"username=companion", "secretKey=companion"}
 	case "jwtKeysUrl":
 		return []string{"jwtClaims=aud=companion"}
 	case "httpSuperuserUrl":

@@ -100,7 +100,9 @@ func (c *Config) reviewAccess(usesClientID func(aclFile string) bool) (all []Exp
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool {
 		return m != auth.LoginAnonymous && m != auth.LoginSignature && m != auth.LoginPassword
 	})
-	isUnbound := func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }
+	isUnbound := func(l *Listener) bool { // a signature is valid for only one client ID
+		return !auth.Binding(l.BindClientID).Enabled() && !slices.Equal(l.Methods, []string{auth.LoginSignature})
+	}
 	unbound := namesOf(listeners, isUnbound)
 	if !hasUsers || unbound == nil {
 		return all

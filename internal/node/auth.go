@@ -27,6 +27,7 @@ type authenticators struct {
 	access     map[string]*listenerAccess    // by listener; the keys are fixed after startup
 	shared     map[string]auth.Authenticator // methods that several chains may share, by name
 	users      *auth.Users
+	secretKeys *auth.SignatureKeys
 	passwords  map[string]*auth.PasswordFile // by path
 	identities map[string]*identity          // by the key that names the certificate
 	files      *filewatch.Watcher
@@ -44,7 +45,7 @@ func newAuthenticators() *authenticators {
 		chain: auth.NewChain(), all: auth.ByListener{}, shared: map[string]auth.Authenticator{},
 		passwords: map[string]*auth.PasswordFile{}, identities: map[string]*identity{},
 		access: map[string]*listenerAccess{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1),
-		usersChanged: make(chan struct{}, 1),
+		usersChanged: make(chan struct{}, 1), secretKeys: auth.NewSignatureKeys(),
 	}
 }
 
@@ -61,6 +62,7 @@ func (l *authenticators) close() {
 // open builds the authentication chains and loads their files, including those for TLS. After an
 // error, the caller must call close to release whatever was opened.
 func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
+	l.setSecretKeys(c)
 	for _, listener := range servedListeners(c) {
 		a := &listenerAccess{Listener: *listener, withdrawn: new(atomic.Bool)}
 		methods, err := l.buildChain(listener, a.withdrawn, c, log)
@@ -81,6 +83,12 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	return nil
 }
 
+// setSecretKeys applies the keys of the signature method. If c has none, the method stays until the
+// next restart, but admits nobody.
+func (l *authenticators) setSecretKeys(c *config.Config) {
+	l.secretKeys.Replace(c.Auth.SecretKey, c.Auth.PreviousSecretKey)
+}
+
 // buildChain creates the authentication methods of a listener in order. Setting withdrawn
 // invalidates the identities of its anonymous clients.
 func (l *authenticators) buildChain(
@@ -97,7 +105,7 @@ func (l *authenticators) buildChain(
 		switch name {
 		case auth.LoginSignature:
 			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
-			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, SkipOtherUsers: others}
+			one = &auth.Signature{Username: c.Auth.Username, Keys: l.secretKeys, SkipOtherUsers: others}
 		case auth.LoginPassword:
 			one = &auth.SingleUser{Username: c.Auth.Username, Password: c.Auth.Password}
 		case auth.LoginAnonymous:

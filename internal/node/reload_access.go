@@ -23,6 +23,7 @@ type listenerAccess struct {
 
 // restrictAccess applies the access settings of next that a reload can change.
 func (n *Node) restrictAccess(next *config.Config) {
+	n.auth.setSecretKeys(next)
 	newACLs := map[string][]string{} // the arguments of watchACL
 	for _, want := range next.AllListeners() {
 		a := n.auth.access[want.Name]

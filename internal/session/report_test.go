@@ -45,7 +45,7 @@ func TestReport(t *testing.T) {
 		log := &testutil.LogBuffer{}
 		b := newBroker(t, logTo(log), func(b *broker) { b.limits.Subscriptions = 1 })
 
-		b.m.opts.Auth = &auth.Signature{Username: "fleet", SecretKey: "s3cret"}
+		b.m.opts.Auth = &auth.Signature{Username: "fleet", Keys: auth.NewSignatureKeys("s3cret")}
 		b.tryConnect(mqtt.V5, "device", func(p *mqtt.Connect) {
 			p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("fleet"), true, []byte("s3cret")
 		})

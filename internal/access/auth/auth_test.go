@@ -38,7 +38,7 @@ func request(id, login string) *Request {
 
 func TestSignature(t *testing.T) {
 	const right = "IsTuWTi4EoSHSAGxAQJRX1PL43c="
-	s := &Signature{Username: "fleet", SecretKey: "s3cret"}
+	s := &Signature{Username: "fleet", Keys: NewSignatureKeys("s3cret")}
 	tests := []struct {
 		name   string
 		id     string
@@ -76,7 +76,7 @@ func withAnonymous(a Authenticator) Authenticator {
 // MQTT 5 allows a password without a user name. Such a client is neither authenticated nor treated
 // as anonymous.
 func TestPasswordWithoutName(t *testing.T) {
-	s := withAnonymous(&Signature{Username: "fleet", SecretKey: "s3cret"})
+	s := withAnonymous(&Signature{Username: "fleet", Keys: NewSignatureKeys("s3cret")})
 	r := &Request{ClientID: "c1", HasPassword: true, Password: []byte(Password("s3cret", "c1"))}
 	if _, result := s.Authenticate(r); result != BadCredentials {
 		t.Errorf("got %v", result)
@@ -106,8 +106,8 @@ func TestAnonymous(t *testing.T) {
 		{"local, IPv4-mapped", local, "[::ffff:127.0.0.1]:5000", "", Allowed},
 		{"remote", local, "192.0.2.1:5000", "", NotAuthorized},
 		{"remote, IPv6", local, "[2001:db8::1]:5000", "", NotAuthorized},
-		{"in a chain", withAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "", Allowed},
-		{"in a chain, wrong user name", withAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "v:x", BadCredentials},
+		{"in a chain", withAnonymous(&Signature{Username: "u", Keys: NewSignatureKeys("k")}), "192.0.2.1:5000", "", Allowed},
+		{"in a chain, wrong user name", withAnonymous(&Signature{Username: "u", Keys: NewSignatureKeys("k")}), "192.0.2.1:5000", "v:x", BadCredentials},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

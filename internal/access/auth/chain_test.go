@@ -148,8 +148,8 @@ func TestMissingCredentialsAreNotEmptyOnes(t *testing.T) {
 		method Authenticator
 		want   Result
 	}{
-		{&Signature{SecretKey: "k"}, BadCredentials},
-		{&Signature{SecretKey: "k", SkipOtherUsers: true}, NotKnown},
+		{&Signature{Keys: NewSignatureKeys("k")}, BadCredentials},
+		{&Signature{Keys: NewSignatureKeys("k"), SkipOtherUsers: true}, NotKnown},
 		{&SingleUser{Password: password}, NotKnown},
 		{NewUsers(userMap(nil), "fleet"), NotKnown},
 	} {

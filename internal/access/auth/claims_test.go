@@ -177,7 +177,7 @@ func TestBinding(t *testing.T) {
 			t.Errorf("%+v: %q, %v", tt, got, err)
 		}
 	}
-	who, _ := (&Signature{Username: "fleet", SecretKey: "k"}).Authenticate(request("pump-7", "fleet:"+Password("k", "pump-7")))
+	who, _ := (&Signature{Username: "fleet", Keys: NewSignatureKeys("k")}).Authenticate(request("pump-7", "fleet:"+Password("k", "pump-7")))
 	if got, err := BindEqual.ClientID(&who, "pump-7", false); got != "pump-7" {
 		t.Errorf("a signature is specific to its client ID, so the binding must accept it: %v", err)
 	}

@@ -157,7 +157,7 @@ func TestPasswordFileReload(t *testing.T) {
 func TestChain(t *testing.T) {
 	c := NewChain(
 		Method{LoginFile, NewPasswordFile(mustParse(t, "alice:"+vectors()["sha"]))},
-		Method{LoginSignature, &Signature{Username: "fleet", SecretKey: "s3cret", SkipOtherUsers: true}},
+		Method{LoginSignature, &Signature{Username: "fleet", Keys: NewSignatureKeys("s3cret"), SkipOtherUsers: true}},
 		Method{LoginAnonymous, &Anonymous{OnlyWithoutCredentials: true}},
 	)
 	for login, want := range map[string]struct {

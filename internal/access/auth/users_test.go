@@ -26,7 +26,7 @@ func TestUsersInChain(t *testing.T) {
 	testutil.Must(t, err)
 	chain := func(list userMap) *Chain {
 		return NewChain(Method{LoginFile, NewPasswordFile(passwords)}, Method{LoginUsers, NewUsers(list, "fleet")},
-			Method{LoginSignature, &Signature{Username: "fleet", SecretKey: "key", SkipOtherUsers: true}})
+			Method{LoginSignature, &Signature{Username: "fleet", Keys: NewSignatureKeys("key"), SkipOtherUsers: true}})
 	}
 	ready, unread := chain(userMap{"pump": {cheap, slow}, "slow": {slow}, "both": {cheap}, "fleet": {cheap}}), chain(nil)
 	for i, tt := range []struct {

@@ -23,7 +23,7 @@ type ClientFilter struct {
 	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, quic, or the NAME of a listener.NAME key."`
 	Node         string `query:"node" doc:"The name or ID of the node that the client is connected to. A name selects every node that has it, and all is the same as no filter. The ID of a node that has stopped is not an error."`
 	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
-	OldPassword  bool   `query:"oldPassword" doc:"Only connected clients that have logged in with a password that a rotation has replaced."`
+	OldPassword  bool   `query:"oldPassword" doc:"Only connected clients that have logged in with a password that a rotation has replaced, or with previousSecretKey."`
 
 	// excludes the sessions for which IsConsumer is true; not a parameter of the API
 	OnlyDevices bool

@@ -38,7 +38,7 @@ type clientsList struct {
 	Address     string `placeholder:"IP[/BITS]" mayBeEmpty:"" help:"Only connections from this address or network."`
 	Listener    string `placeholder:"NAME" mayBeEmpty:"" help:"Only connections on this listener, such as tcp, tls, ws or wss."`
 	Node        string `placeholder:"NAME" help:"Only clients on the node with this name or ID; see rocketmqtt nodes."`
-	OldPassword bool   `help:"Only connections with a password that a rotation has replaced."`
+	OldPassword bool   `help:"Only connections with a password that a rotation has replaced, or with previousSecretKey."`
 	Sort        string `enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" help:"Sort by id, lag, unacknowledged, received, sent, traffic, newest or oldest."`
 }
 
