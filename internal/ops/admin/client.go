@@ -49,7 +49,7 @@ type Connection struct {
 	KeepAlive int       `json:"keepAlive" doc:"The keep-alive interval in seconds, or 0 if it is disabled."`
 	WillTopic string    `json:"willTopic,omitempty" doc:"The topic of the client's will. Absent if it has none."`
 
-	OldCredentials bool `json:"oldCredentials,omitempty" doc:"The client has logged in with a password that a rotation has replaced. It is disconnected when that password ends."`
+	OldCredentials bool `json:"oldCredentials,omitempty" doc:"The client has logged in with a password that a rotation has replaced, or with previousSecretKey. It is disconnected when that password ends."`
 
 	Received       int64 `json:"received" doc:"Messages that the client has published on this connection."`
 	Sent           int64 `json:"sent" doc:"Messages sent to the client on this connection."`

@@ -16,6 +16,7 @@ CONSOLEPASSWORD: {secret: always, variable: ROCKETMQTT_CONSOLE_PASSWORD}
 JWTKEYSURL: {secret: query, variable: ROCKETMQTT_JWT_KEYS_URL}
 PASSWORD: {secret: always, variable: ROCKETMQTT_PASSWORD}
 SECRETKEY: {secret: always, variable: ROCKETMQTT_SECRET_KEY}
+PREVIOUSSECRETKEY: {secret: always, variable: ROCKETMQTT_PREVIOUS_SECRET_KEY}
 BINDCLIENTID: {acceptsOff: true}
 HTTPLOGINURL: {secret: query, variable: ROCKETMQTT_HTTP_LOGIN_URL}
 HTTPLOGINBODY: {secret: always, variable: ROCKETMQTT_HTTP_LOGIN_BODY, acceptsOff: true}
