@@ -139,7 +139,7 @@ func editFile(t *testing.T, path string, edit func(string) string) {
 // from other tests, and leaves out Options.Cluster, which would set enableMetaModule itself.
 func startAsGuideSays(t *testing.T, c *rocketmqtest.Cluster, dir string, allowErrors bool) (a, b *broker.Broker) {
 	t.Helper()
-	flags := strings.Fields(findOnFirstScreen(t, "## Dropping the meta process\n[^#]*?```sh\nrocketmqtt serve (.*)\n```")[0])
+	flags := strings.Fields(findOnFirstScreen(t, "## Dropping the meta process\n[^#]*?`rocketmqtt serve ([^`]*)`")[0])
 	for i, flag := range flags {
 		flags[i] = strings.ReplaceAll(flag, "DIR", dir)
 	}
