@@ -53,7 +53,7 @@ func TestRightsOnRocketMQ(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{ACL: &owner})
 	all := []string{"Pub", "Sub", "Get", "Create"}
 	testutil.Must(t, c.CreateAccount(limited, map[string][]string{
-		"Group:CID_RMQ_SYS_*": {"Sub", "Get"}, "Topic:MQTT_SYS_TOPIC": all, "Topic:MQTT_SYS_SESSION": all,
+		"Cluster:*": {"Get"}, "Group:CID_RMQ_SYS_*": {"Sub", "Get"}, "Topic:MQTT_SYS_TOPIC": all, "Topic:MQTT_SYS_SESSION": all,
 	}))
 
 	n := startAs(t, c.Namesrv(), limited)
