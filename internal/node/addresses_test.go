@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	commandLMQs = "%LMQ%t%a%set%,%LMQ%t%+%set%,%LMQ%%p2p%direct%,%LMQ%%p2p%twice%,%LMQ%t%b%set%,%LMQ%t%c%set%"
+	commandLMQs = "%LMQ%t%a%set%,%LMQ%t%+%set%,%LMQ%%p2p%direct%,%LMQ%%p2p%twice%,%LMQ%u%x%,%LMQ%t%b%set%,%LMQ%t%c%set%"
 	qos2Command = "qosLevel\x012\x02"
 )
 
@@ -29,6 +29,7 @@ var recipients = []recipient{
 	{"exactly-once", "2:t/b/set", "t/b/set:2", "t/b/set:2"},
 	{"last", "1:t/c/set", "t/c/set:1", "t/c/set:1"},
 	{"slash", "1:t/a/set/", "t/a/set/:1", "t/a/set/:1"},
+	{"other-first-level", "1:u/x", "u/x:1", "u/x:1"},
 	{"unlisted", "1:t/d/set", "", ""},
 	{"two", "1:t/a/set 1:t/b/set", "t/a/set:1", "t/a/set:1"},
 	{"higher", "0:t/c/set 1:t/a/set 2:t/b/#", "t/b/set:2", "t/b/set:2"},
@@ -100,8 +101,6 @@ var commandPaths = []string{"live", "resend", "catch-up", "new node", "import", 
 func TestCommandReachesEveryLMQ(t *testing.T) {
 	for _, path := range commandPaths {
 		testutil.Simulate(t, path, func(t *testing.T) { expectCommand(t, path, recipients, false) })
-	}
-	for _, path := range commandPaths[:4] {
 		testutil.Simulate(t, path+", named", func(t *testing.T) { expectCommand(t, path, recipients, true) })
 	}
 }

@@ -139,6 +139,7 @@ func (e *exporter) contentOf(rec *store.Record) (exportfile.Content, error) {
 		err = e.w.LeaveOut(aPropertyList, rec.Topic, "it is malformed, so the message has no MQTT 5 properties")
 	}
 	c.SetPublisher(rec.Publisher.Client, rec.Publisher.User)
+	c.ShownAs = rec.ShownAs
 	return c, err
 }
 

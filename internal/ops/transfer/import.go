@@ -59,10 +59,10 @@ type importer struct {
 	rolledBack bool
 
 	// Only the reading goroutine uses these fields.
-	messages []*[messagePage]message     // see messageWithID
-	small    map[*message]*store.Message // see cacheSmall
-	backlogs int                         // how many have been begun
-	current  *backlog                    // gets the next Pending records; nil if they are skipped
+	messages []*[messagePage]message // see messageWithID
+	small    map[*message]*carried   // see cacheSmall
+	backlogs int                     // how many have been begun
+	current  *backlog                // gets the next Pending records; nil if they are skipped
 	// the sessions that wait for importPostponed, at most MaxSessions
 	postponed []*backlog
 	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
@@ -140,7 +140,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	}
 	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
 	im.created.L = &im.mu
-	im.writing, im.small = semaphore.NewWeighted(im.batchBytes()), map[*message]*store.Message{}
+	im.writing, im.small = semaphore.NewWeighted(im.batchBytes()), map[*message]*carried{}
 	im.clock = t.importClock(r.Header.Created)
 	im.rolledBack = !r.Header.Stopped || o.Again
 	if im.NoJournal {

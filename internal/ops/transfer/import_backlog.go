@@ -43,8 +43,23 @@ func (im *importer) define(record *exportfile.Message, at exportfile.Extent) {
 	delete(im.small, m)
 }
 
+// carried is a message of the file, for which carriers are made.
+type carried struct {
+	*store.Message
+	shownAs *string
+}
+
+func (c *carried) wrap(topic string, d carrier.Delivery) *store.Message {
+	if c.shownAs == nil {
+		return carrier.Wrap(topic, d, c.Message)
+	}
+	return carrier.WrapRecord(topic, d, &store.Record{
+		Topic: c.Topic, Payload: c.Payload, Forward: c.Forward, Expires: c.Expires, Publisher: c.Publisher, ShownAs: c.shownAs,
+	})
+}
+
 // cacheSmall saves later carriers of m from reading the file.
-func (im *importer) cacheSmall(m *message, content *store.Message) {
+func (im *importer) cacheSmall(m *message, content *carried) {
 	const entrySize = 512 // bytes
 	if int64(len(im.small)) >= im.batchBytes()/entrySize {
 		clear(im.small)
@@ -111,7 +126,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 	mayRefer := b.session != nil
 	switch {
 	case im.small[m] != nil:
-		return carrier.Wrap(b.Topic, d, im.small[m]), nil
+		return im.small[m].wrap(b.Topic, d), nil
 	case m.body != nil && mayRefer:
 		return carrier.Refer(b.Topic, d, *m.body), nil
 	}
@@ -119,7 +134,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 	if err != nil {
 		return nil, err
 	}
-	content := read.Stored()
+	content := &carried{read.Stored(), read.ShownAs}
 	content.Expires = m.expires
 	switch {
 	case !m.used || !mayRefer:
@@ -127,7 +142,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 	case len(content.Topic)+len(content.Forward)+len(content.Payload) <= maxCopiedBytes:
 		im.cacheSmall(m, content)
 	default:
-		body := carrier.Wrap(carrier.BodiesOf(b.Topic), carrier.Delivery{}, content)
+		body := content.wrap(carrier.BodiesOf(b.Topic), carrier.Delivery{})
 		at, err := store.Await(func(done store.Completion) { im.Store.Append(body, done, 0) })
 		if err != nil {
 			return nil, err
@@ -135,7 +150,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 		m.body = &at
 		return carrier.Refer(b.Topic, d, at), nil
 	}
-	return carrier.Wrap(b.Topic, d, content), nil
+	return content.wrap(b.Topic, d), nil
 }
 
 // list adds an entry to b.listed and returns its index.

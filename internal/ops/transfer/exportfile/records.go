@@ -70,6 +70,7 @@ type Content struct {
 	UserProperties  [][2]string `json:"userProperties,omitempty"`
 	Client          string      `json:"client,omitempty"`
 	User            string      `json:"user,omitempty"`
+	ShownAs         *string     `json:"shownAs,omitempty"` // see store.Record.ShownAs
 }
 
 // Group begins the backlog of a shared subscription. It precedes the sessions of its members.

@@ -135,6 +135,10 @@ func (c *Content) Validate() error {
 	if !topic.ValidName(c.Topic) || !utf8.ValidString(c.Topic) {
 		return fmt.Errorf("invalid topic %.80q", c.Topic)
 	}
+	// It comes from a RocketMQ property, which cannot be longer.
+	if s := c.ShownAs; s != nil && (!topic.ValidName(*s) || !ValidString(*s) || len(*s) > math.MaxInt16) {
+		return fmt.Errorf("a message to %.80q has an invalid shownAs", c.Topic)
+	}
 	if !ValidString(c.Client) || !ValidString(c.User) {
 		return fmt.Errorf("a message to %.80q has an invalid client ID or user name", c.Topic)
 	}
