@@ -131,7 +131,7 @@ func (s *Store) build() {
 	})
 	s.java = java.New(java.Options{
 		Settings: o.Java, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Source: s.source, Stats: &s.stats.javaStats,
-		DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics, RouteInterval: o.RouteInterval, Watch: s.Watch, Unwatch: s.Unwatch,
+		DefaultTopic: o.DefaultTopic, RouteInterval: o.RouteInterval, Watch: s.Watch, Unwatch: s.Unwatch,
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,

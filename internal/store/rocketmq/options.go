@@ -46,7 +46,7 @@ type Options struct {
 	// StaticFirstTopics lists the first-level topics that are created and tailed at startup.
 	// Clients may use them even if an application has created them.
 	StaticFirstTopics []string
-	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
+	// PercentFirstTopics treats first-level topics with a percent sign like any other.
 	PercentFirstTopics bool
 	// TagRules set the tags and keys of messages [MQTT_COMMON and no keys].
 	TagRules []store.TagRule
@@ -61,7 +61,7 @@ type Options struct {
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it
 	// is empty, such messages are rejected.
 	DefaultTopic string
-	// MaxFirstTopics limits the first-level topics that get their own RocketMQ topic [256].
+	// MaxFirstTopics limits the RocketMQ topics that nodes create for clients [256].
 	MaxFirstTopics int
 	// TopicQueues is the number of queues per broker for a newly created topic [8].
 	TopicQueues int32

@@ -67,8 +67,7 @@ type Options struct {
 
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. It may
 	// be empty.
-	DefaultTopic   string
-	MaxFirstTopics int
+	DefaultTopic string
 	// Interval between reads of the list of first-level topics.
 	RouteInterval time.Duration
 	Watch         func(filter string) ([]store.Position, error) // starts tailing a topic

@@ -85,12 +85,13 @@ func (r *Registry) isKnownAbsent(f string) bool {
 func (r *Registry) findExisting(ctx context.Context, f string) (*cluster.Topic, error) {
 	for {
 		own, err := r.findExistingOnce(ctx, f)
-		if errors.Is(err, errLookup) {
-			if syncutil.Sleep(ctx, lookupTimeout); ctx.Err() == nil {
-				continue
-			}
+		if !errors.Is(err, errLookup) {
+			return own, err
 		}
-		return own, err
+		syncutil.Sleep(ctx, lookupTimeout)
+		if ctx.Err() != nil {
+			return nil, err
+		}
 	}
 }
 

@@ -139,13 +139,11 @@ func (r *Registry) SetAllSupport(allSupport func(store.Feature) bool) {
 	r.allSupport.Store(&allSupport)
 }
 
-const featureUnusualTopics store.Feature = 10
-
 // allReadUnusualTopics reports whether every live node reads the topics for which isPlain is false.
 // Nodes of version 0.8 look for their messages only in the default topic.
 func (r *Registry) allReadUnusualTopics() bool {
 	allSupport := r.allSupport.Load()
-	return allSupport != nil && (*allSupport)(featureUnusualTopics)
+	return allSupport != nil && (*allSupport)(store.FeatureUnusualTopics)
 }
 
 // Topic returns the name of the topic that holds the registry.
