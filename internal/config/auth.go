@@ -172,7 +172,8 @@ func (l *loader) chooseMethods() (ok bool) {
 		}
 	}
 	if l.isSet("previousSecretKey") && !l.isSet("secretKey") {
-		l.fail("%s is set, but secretKey is not: set secretKey to the new key, or remove the previous one", l.withSource("previousSecretKey"))
+		l.fail("%s is set, but secretKey is not: set secretKey to the new key, or remove the previous one",
+			l.withSource("previousSecretKey"))
 	}
 	if !l.isSet("login") {
 		if l.isSet("passwordFile") { // these listeners accept passwords anyway

@@ -63,7 +63,8 @@ func authKeys() []Key {
 			java, keepSpaces, secret, reloadable),
 		key(ServiceConf, "previousSecretKey", "", texts(), func(c *Config) *string { return &c.Auth.PreviousSecretKey },
 			"Key whose signatures stay valid while the devices move to secretKey. "+
-				"Clients whose key is in neither setting are disconnected. See docs/migrate/signatures.md.", keepSpaces, secret, reloadable),
+				"Clients whose key is in neither setting are disconnected. See docs/migrate/signatures.md.",
+			keepSpaces, secret, reloadable),
 		key(ServiceConf, "bindClientId", string(auth.BindOff), bindings(), func(c *Config) *string { return &c.Auth.BindClientID },
 			"Ties the client ID to the authenticated user. With equal, the ID must be the user name. "+
 				"With prefix, it must be the user name or user:anything. "+

@@ -27,7 +27,8 @@ var subjects = []subject{
 	},
 	{
 		"Authentication", "See [Authentication](../guides/authentication.md) and [Tokens](../guides/tokens.md).",
-		"passwordFile allowAnonymous login certificateUser jwt* username password secretKey previousSecretKey bindClientId requiredClientIdPrefix",
+		"passwordFile allowAnonymous login certificateUser jwt* username password secretKey previousSecretKey " +
+			"bindClientId requiredClientIdPrefix",
 	},
 	{"Permissions", "See [Permissions](../guides/permissions.md).", "aclFile denied* showPublishersTo"},
 	{"HTTP hooks", "See [HTTP hooks](../guides/hooks.md).", "http*"},

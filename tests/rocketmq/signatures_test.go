@@ -47,7 +47,8 @@ func (g *signatureGuide) edit() {
 	g.t.Helper()
 	editFile(g.t, filepath.Join(g.dir, "service.conf"), func(text string) string {
 		for line := range strings.Lines(g.nextBlock("diff")) {
-			switch line = strings.TrimLeft(line, " "); {
+			line = strings.TrimLeft(line, " ")
+			switch {
 			case line[0] == '+':
 				text += line[1:]
 			case strings.Contains(text, "\n"+line[1:]):

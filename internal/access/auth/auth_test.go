@@ -107,7 +107,10 @@ func TestAnonymous(t *testing.T) {
 		{"remote", local, "192.0.2.1:5000", "", NotAuthorized},
 		{"remote, IPv6", local, "[2001:db8::1]:5000", "", NotAuthorized},
 		{"in a chain", withAnonymous(&Signature{Username: "u", Keys: NewSignatureKeys("k")}), "192.0.2.1:5000", "", Allowed},
-		{"in a chain, wrong user name", withAnonymous(&Signature{Username: "u", Keys: NewSignatureKeys("k")}), "192.0.2.1:5000", "v:x", BadCredentials},
+		{
+			"in a chain, wrong user name", withAnonymous(&Signature{Username: "u", Keys: NewSignatureKeys("k")}),
+			"192.0.2.1:5000", "v:x", BadCredentials,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
