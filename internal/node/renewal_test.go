@@ -44,7 +44,8 @@ func TestBacklogOutlivesRetention(t *testing.T) {
 
 		pump = c.nodes[1].resume("pump")
 		for _, first := range inflight {
-			if again := pump.ReceiveMessage("fleet/pump/cmd", string(first.Payload), first.QoS); again.PacketID != first.PacketID || !again.Dup {
+			again := pump.ReceiveMessage("fleet/pump/cmd", string(first.Payload), first.QoS)
+			if again.PacketID != first.PacketID || !again.Dup {
 				t.Errorf("%+v was resent as %+v", first, again)
 			}
 		}

@@ -155,7 +155,7 @@ func voidSent2From(s *store.Session, from []store.Position) (changes []store.Cha
 	return changes
 }
 
-// skipRenewed returns the change that removes the messages before the target from a renewed backlog.
+// skipRenewed returns the change that drops the messages before the target from a renewed backlog.
 // Their positions do not show that, because the carriers are younger than their messages.
 func (t *rewindTarget) skipRenewed(ctx context.Context, s *store.Session) ([]store.Change, error) {
 	b, _ := s.Imported()

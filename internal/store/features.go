@@ -40,8 +40,8 @@ const (
 	FeatureChannel Feature = 9 // the Channel between the nodes
 
 	// 0.9
-	FeatureRenewals      Feature = 10 // the node can renew sessions, which all versions can then resume
-	FeatureUnusualTopics Feature = 10 // the node reads listed RocketMQ topics whose names have % or |
+	FeatureRenewals      Feature = 10 // renewing sessions, which any version can then resume
+	FeatureUnusualTopics Feature = 10 // reading listed RocketMQ topics with % or | in their names
 )
 
 // Supports reports whether a node of this version has the feature.

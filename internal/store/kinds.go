@@ -194,8 +194,8 @@ type Imported struct {
 	Topic    string
 	Queue    Queue
 	From, To int64 // To is exclusive
-	// Size is 0 after an import. If the carriers hold the session's own earlier backlog (see package
-	// renewal), it is their approximate size in bytes.
+	// Size is 0 after an import. If the carriers hold the session's own earlier backlog (see
+	// package renewal), it is their approximate size in bytes.
 	Size int
 }
 

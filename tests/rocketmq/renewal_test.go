@@ -58,9 +58,9 @@ func TestSleepingDeviceOutlastsThreeDeletions(t *testing.T) {
 	}
 }
 
-// awaitDeletion keeps the commit log growing, and has the broker delete each of its files after 40 s,
-// until all that was stored before the call is gone. fileReservedTime counts in hours, but brokers go
-// by the modification time.
+// awaitDeletion keeps the commit log growing, and has the broker delete each of its files after
+// 40 s, until all that was stored before the call is gone. fileReservedTime counts in hours, but
+// brokers go by the modification time.
 func awaitDeletion(t *testing.T, c *rocketmqtest.Cluster, filler *mqtttest.Async) {
 	t.Helper()
 	const retention = 40 * time.Second

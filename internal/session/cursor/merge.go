@@ -1,6 +1,7 @@
 package cursor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ func (l *List) Merge(ctx context.Context, log store.Log, q *store.Query, ends []
 			default:
 				time.Sleep(stallPoll)
 			}
-			if err = errors.Join(err, ctx.Err()); err != nil {
+			if err := cmp.Or(err, ctx.Err()); err != nil {
 				yield(nil, err)
 				return
 			}

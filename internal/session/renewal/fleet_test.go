@@ -33,7 +33,8 @@ func BenchmarkFleet(b *testing.B) {
 			}{{"young", 0, 0}, {"old", retention / 2, int64(sessions)}} {
 				ro := r.newRound(retention, time.Now().Add(c.later))
 				began, cpu := time.Now(), cpuTime(b)
-				if !ro.examineAll(b.Context()) || len(ro.found) > 0 || ro.sessions.Load() != c.renewed || ro.messages.Load() != c.renewed {
+				isComplete := ro.examineAll(b.Context()) && len(ro.found) == 0
+				if !isComplete || ro.sessions.Load() != c.renewed || ro.messages.Load() != c.renewed {
 					b.Fatalf("renewed %d sessions with %d messages, and not %d others", ro.sessions.Load(), ro.messages.Load(), len(ro.found))
 				}
 				b.ReportMetric(time.Since(began).Seconds(), c.name+"-s")

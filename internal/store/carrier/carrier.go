@@ -75,7 +75,7 @@ func Wrap(topic string, d Delivery, m *store.Message) *store.Message {
 	return &store.Message{Topic: topic, Payload: append(b, m.Payload...), QoS: 1, Expires: m.Expires, Tag: tag, Publisher: m.Publisher}
 }
 
-// The details of a message that was in the log before are its store time and its origin, followed by
+// The details of a message that was in the log before are its store time, its origin and
 // store.Record.ShownAs. They are the carrier's own Correlation Data, which earlier versions ignore.
 const detailsSize = 16
 
@@ -156,7 +156,8 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
 			message := store.Record{
 				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: content.Expires,
-				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: content.Publisher, Carried: true,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: content.Publisher,
+				Carried: true,
 			}
 			restoreDetails(&message, content.Forward)
 			return message, nil
