@@ -131,7 +131,7 @@ func importersOf() map[string][]string {
 		"github.com/klauspost/compress/zstd": {"internal/protocol/remoting/message"},
 		// Every node reads what the nodes send each other, so it is compressed and limited.
 		"github.com/klauspost/compress/snappy": {"internal/ops/peers"},
-		"golang.org/x/time/rate":               {"internal/ops/peers", "internal/session/renewal"},
+		"golang.org/x/time/rate":               {"internal/ops/peers", "internal/session/renewal", "internal/store/rocketmq/registry"},
 		// Each package keeps its own counters, so only the exporter needs the library.
 		"github.com/prometheus/client_golang": {"internal/ops/metrics"},
 	}

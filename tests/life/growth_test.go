@@ -76,7 +76,7 @@ var fillingSlowly = map[string]int64{
 	"ops/admin.(*points).put":               1 << 20,   // the console's charts of one day
 	"store/local.(*Store).noteEndLocked":    64 << 10,  // swept at 1,024 publishers and topics
 	"rocketmq/codec.(*Decoder).internTopic": 512 << 10, // codec.internSize
-	"rocketmq/registry.(*nameSet).add":      512 << 10, // registry.maxNamesPerShard
+	"rocketmq/registry.(*nameSet).put":      512 << 10, // registry.maxNamesPerShard
 }
 
 func (s series) isFilling(last sample) bool {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,15 +19,16 @@ import (
 // A message is diverted to the default topic only if the RocketMQ topic of its first level does not
 // exist, because the consumers of that topic would miss it.
 //
-// Clients choose the names, so the lookups have to be bounded. A few hundred names are looked up
-// one by one. Any further ones are looked for in the name servers' list of all topics, which is not
-// used sooner because a name server logs a warning for each request.
+// Clients choose the names, so the lookups have to be bounded. A few names are looked up one by
+// one. Any further ones are looked for in the name servers' list of all topics, which is not used
+// sooner because a name server logs a warning for each request.
 
 const (
 	// absentTTL is how long a node relies on a topic not existing, or on any other result here.
 	absentTTL = 2 * time.Second
-	// maxAbsentPerShard limits the lookups to 256 per second.
-	maxAbsentPerShard = 8
+	// maxLookups is the number of lookups within absentTTL after which the list is used. It is low,
+	// because a gateway with many names waits for their lookups one after another.
+	maxLookups = 16
 )
 
 // errLookup means that it is not known whether a topic exists.
@@ -33,7 +36,8 @@ var errLookup = errors.New("failed to look up the topic")
 
 // diversions holds what is known about the first-level topics that this node does not create.
 type diversions struct {
-	absent nameSet
+	absent  nameSet
+	lookups *rate.Limiter
 	// Why a topic that exists takes no messages, by name. The values are of type *failure.
 	unusable sync.Map
 	// The last failed lookup. For a while, it stands for all lookups.
@@ -64,6 +68,17 @@ type topicList struct {
 
 func (l *topicList) isFresh() bool { return l != nil && time.Since(l.at) < absentTTL }
 
+// noteAbsent records the result of a lookup. Without the list, the result has to last longer to
+// bound the lookups. A known topic is recorded even in a full set, because clients cannot
+// make up its name.
+func (d *diversions) noteAbsent(f string, isKnown bool) {
+	ttl := absentTTL
+	if list := d.list.Load(); list.isFresh() && list.names == nil {
+		ttl = checkedTTL
+	}
+	d.absent.put(f, ttl, isKnown)
+}
+
 // isKnownAbsent reports whether messages under f can be diverted without a request.
 func (r *Registry) isKnownAbsent(f string) bool {
 	t := r.cluster.KnownTopic(f)
@@ -72,11 +87,11 @@ func (r *Registry) isKnownAbsent(f string) bool {
 		return false
 	case d.absent.contains(f):
 		return true
-	case t != nil || !d.absent.has(f): // The list lacks a topic while its brokers are down.
+	case t != nil || r.Knows(f): // The list lacks a topic while its brokers are down.
 		return false
 	default:
 		list := d.list.Load()
-		return list.isFresh() && !list.names[f]
+		return list.isFresh() && !list.names[f] && (list.names != nil || d.absent.has(f))
 	}
 }
 
@@ -97,12 +112,11 @@ func (r *Registry) findExisting(ctx context.Context, f string) (*cluster.Topic, 
 
 func (r *Registry) findExistingOnce(ctx context.Context, f string) (*cluster.Topic, error) {
 	d := &r.diversions
-	var listErr error
-	if !d.absent.contains(f) && d.absent.has(f) { // There is no room for another name.
-		listErr = r.refreshList(ctx)
+	if !r.isKnownAbsent(f) && !d.lookups.Allow() {
+		_ = r.refreshList(ctx) // The error is in d.failed.
 	}
-	if listErr != nil || r.isKnownAbsent(f) {
-		return nil, listErr
+	if r.isKnownAbsent(f) {
+		return nil, nil
 	}
 
 	t := r.cluster.HoldTopic(f, false)
@@ -118,7 +132,7 @@ func (r *Registry) findExistingOnce(ctx context.Context, f string) (*cluster.Top
 	switch {
 	// Like a route, the last answer stays in use while the name servers are unavailable.
 	case errors.Is(err, errLookup) && r.wasLastAbsent(ctx, t):
-		d.absent.add(f)
+		d.noteAbsent(f, false)
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -146,8 +160,8 @@ func (r *Registry) wasLastAbsent(ctx context.Context, t *cluster.Topic) bool {
 }
 
 // refreshList fetches the list of all topics, unless it is fresh. A proxy has no such list, and a
-// name server can be configured to refuse it. Only the topics that are listed for MQTT or that this
-// node has seen are then known to exist.
+// name server can be configured to refuse it. Names are then looked up one by one, until the set of
+// absent names is full.
 func (r *Registry) refreshList(ctx context.Context) error {
 	d := &r.diversions
 	d.listMu.Lock()
@@ -196,10 +210,8 @@ func (r *Registry) confirmAbsent(ctx context.Context, t *cluster.Topic) error {
 	// A topic has no route while its brokers are down, or while the name servers are starting.
 	case (wasSeen || r.Knows(t.Name)) && r.cluster.HasCopy(ctx, t), !wasSeen && r.Belongs(t.Name) && len(r.cluster.AbsentBrokers()) > 0:
 		err = errors.New("it has no route, but a broker may have it")
-	case wasSeen:
-		r.diversions.absent.addPastLimit(t.Name)
 	default:
-		r.diversions.absent.add(t.Name)
+		r.diversions.noteAbsent(t.Name, wasSeen || r.Knows(t.Name))
 	}
 	if err != nil {
 		r.diversions.unusable.Store(t.Name, &failure{time.Now(), err})

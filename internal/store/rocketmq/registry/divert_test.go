@@ -107,7 +107,7 @@ func TestManyNamesHideNoTopic(t *testing.T) {
 		before := s.RequestCount[testkit.CodeGetRoute].Load()
 		s.flood(n)
 		routes, lists := s.RequestCount[testkit.CodeGetRoute].Load()-before, s.RequestCount[codeTopicNames].Load()
-		if routes > nameSetShards*maxAbsentPerShard+10 || lists != 1 {
+		if routes > maxLookups+10 || lists != 1 {
 			t.Errorf("%d routes and %d lists were requested", routes, lists)
 		}
 		expectOwnTopic(t, n, "orders")
@@ -129,7 +129,14 @@ func TestManyNamesHideNoTopic(t *testing.T) {
 	onSite(t, "without it", func(t *testing.T, s site) {
 		s.failRequests("disable", codeTopicNames)
 		n := s.openAtLimit()
-		s.flood(n)
+		before := s.RequestCount[testkit.CodeGetRoute].Load()
+		for range 3 {
+			s.flood(n)
+			time.Sleep(absentTTL)
+		}
+		if routes := s.RequestCount[testkit.CodeGetRoute].Load() - before; routes > nameSetShards*maxNamesPerShard+100 {
+			t.Errorf("%d routes were requested", routes)
+		}
 		s.AddTopic("orders", 1)
 		n.SetListed([]string{"orders"})
 		expectOwnTopic(t, n, "orders")

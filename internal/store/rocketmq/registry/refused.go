@@ -22,7 +22,6 @@ const (
 // would cause a request to RocketMQ for every publish.
 type nameSet struct {
 	ttl    time.Duration
-	limit  int        // of names per shard
 	mu     sync.Mutex // held while replacing a shard
 	shards [nameSetShards]atomic.Pointer[nameShard]
 }
@@ -58,12 +57,9 @@ func (s *nameSet) has(name string) bool {
 	return time.Now().Before(until)
 }
 
-func (s *nameSet) add(name string) { s.put(name, false) }
+func (s *nameSet) add(name string) { s.put(name, s.ttl, false) }
 
-// addPastLimit is add for a name that clients cannot have made up.
-func (s *nameSet) addPastLimit(name string) { s.put(name, true) }
-
-func (s *nameSet) put(name string, ignoresLimit bool) {
+func (s *nameSet) put(name string, ttl time.Duration, ignoresLimit bool) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,13 +69,13 @@ func (s *nameSet) put(name string, ignoresLimit bool) {
 		maps.Copy(next.until, old.until)
 	}
 	_, isRenewal := next.until[name]
-	if !isRenewal && len(next.until) >= s.limit {
+	if !isRenewal && len(next.until) >= maxNamesPerShard {
 		maps.DeleteFunc(next.until, func(_ string, until time.Time) bool { return !now.Before(until) })
 	}
-	if isRenewal || ignoresLimit || len(next.until) < s.limit {
-		next.until[strings.Clone(name)] = now.Add(s.ttl) // name would keep the whole topic alive
+	if isRenewal || ignoresLimit || len(next.until) < maxNamesPerShard {
+		next.until[strings.Clone(name)] = now.Add(ttl) // name would keep the whole topic alive
 	}
-	if len(next.until) >= s.limit {
+	if len(next.until) >= maxNamesPerShard {
 		next.fullUntil = slices.MinFunc(slices.Collect(maps.Values(next.until)), time.Time.Compare)
 	}
 	part.Store(next)

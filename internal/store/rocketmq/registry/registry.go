@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -113,9 +115,8 @@ func New(o Options) *Registry {
 	t.static.Store(&o.StaticFirstTopics)
 	t.listed.Store(new([]string))
 	t.consumed.Store(new([]string))
-	t.refused.ttl, t.refused.limit = refusalTTL, maxNamesPerShard
-	t.checked.ttl, t.checked.limit = checkedTTL, maxNamesPerShard
-	t.diversions.absent.ttl, t.diversions.absent.limit = absentTTL, maxAbsentPerShard
+	t.refused.ttl, t.checked.ttl = refusalTTL, checkedTTL
+	t.diversions.lookups = rate.NewLimiter(rate.Every(absentTTL/maxLookups), maxLookups)
 	t.firstTopics.Store(&topics)
 	t.found.entries = map[string]entry{}
 	t.state.init()
