@@ -36,6 +36,7 @@ func sharedGroups() []family {
 				}
 			},
 			help: "Messages that wait for the group on all nodes together, updated every 10 s. " +
+				"It is too low while the node is still counting, as after a restart. " +
 				"While a group has connected members, only their nodes export it.",
 		},
 	}
