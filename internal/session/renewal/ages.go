@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -17,13 +18,28 @@ type ages struct {
 }
 
 type queueAge struct {
-	once     sync.Once
-	err      error
+	once     slowOnce
 	first    int64 // the offset of the oldest message
 	oldBelow int64 // the offset of the first message after the cutoff
 
-	mu          sync.Mutex
+	mu          syncutil.SlowMutex
 	beginsAfter int64 // the latest time, in Unix milliseconds, that is known to map to first
+}
+
+// slowOnce is like sync.OnceValue, for a function that makes requests.
+type slowOnce struct {
+	mu     syncutil.SlowMutex
+	isDone bool
+	err    error
+}
+
+func (o *slowOnce) do(f func() error) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.isDone {
+		o.isDone, o.err = true, f()
+	}
+	return o.err
 }
 
 func newAges(log store.Log, cutoff time.Time) *ages {
@@ -36,13 +52,12 @@ func (a *ages) of(q store.Queue) (*queueAge, error) {
 		found, _ = a.queues.LoadOrStore(q, &queueAge{beginsAfter: 1})
 	}
 	age := found.(*queueAge)
-	age.once.Do(func() {
-		age.first, age.err = a.Log.At(q, 1)
-		if age.err == nil {
-			age.oldBelow, age.err = a.Log.At(q, a.cutoff)
+	return age, age.once.do(func() (err error) {
+		if age.first, err = a.Log.At(q, 1); err == nil {
+			age.oldBelow, err = a.Log.At(q, a.cutoff)
 		}
+		return err
 	})
-	return age, age.err
 }
 
 // At implements store.Log. A session has only a time for a queue that is younger than its

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -24,12 +25,12 @@ type batch struct {
 	run    string       // a level of the carriers' topics
 	count  atomic.Int64 // of the topics
 
-	bodiesMu sync.Mutex
+	bodiesMu syncutil.SlowMutex
 	// bodies holds the large messages that a carrier contains. The value is nil until another
 	// session needs the message, so that a broadcast is stored twice, and anything else once.
 	bodies map[bodyKey]*store.Position
 
-	checks sync.Map // store.Position -> func() error; see checkOnce
+	checks sync.Map // store.Position -> *slowOnce; see checkOnce
 }
 
 // bodyKey identifies a message by its content, which stays the same from one renewal to the next.
@@ -76,8 +77,8 @@ func (b *batch) share(key bodyKey, body *store.Message) (at store.Position, isSh
 
 // checkOnce returns the result of the first check of a position in this batch.
 func (b *batch) checkOnce(at store.Position, check func() error) error {
-	once, _ := b.checks.LoadOrStore(at, sync.OnceValue(check))
-	return once.(func() error)()
+	once, _ := b.checks.LoadOrStore(at, new(slowOnce))
+	return once.(*slowOnce).do(check)
 }
 
 // volume counts the bytes of the carriers that the sessions of the cluster refer to.

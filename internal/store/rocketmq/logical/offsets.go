@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // Offsets translates between a queue's broker offsets and the logical offsets that are used in
@@ -29,7 +31,7 @@ type Offsets struct {
 
 	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
 
-	mu slowLock
+	mu syncutil.SlowMutex
 	// The highest unknown epoch that a position has referred to, and since when; guarded by mu.
 	awaited      int64
 	awaitedSince time.Time
