@@ -18,6 +18,10 @@ const otherNode = 1000
 // appendHeartbeat appends the first heartbeat of otherNode, which started to read at origin.
 // Version 0 stands for a heartbeat that announces none.
 func (w *world) appendHeartbeat(q int, version store.Version, origin int64) {
+	w.appendHeartbeatOf(otherNode, q, version, origin)
+}
+
+func (w *world) appendHeartbeatOf(node uint64, q int, version store.Version, origin int64) {
 	body := view.AppendPositions(nil, nil)
 	if version != 0 {
 		body = binary.AppendVarint(body, int64(version))
@@ -25,7 +29,7 @@ func (w *world) appendHeartbeat(q int, version store.Version, origin int64) {
 	if version.Supports(store.FeatureSnapshots) {
 		body = (&announcement{latest: none}).append(body)
 	}
-	r := record{kind: kindHeartbeat, node: otherNode, seq: 1, base: none, baseTime: origin, key: nodeKey(otherNode), body: body}
+	r := record{kind: kindHeartbeat, node: node, seq: 1, base: none, baseTime: origin, key: nodeKey(node), body: body}
 	w.append(q, r.append(nil))
 }
 
