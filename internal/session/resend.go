@@ -28,7 +28,7 @@ type resendState struct {
 	retrying bool             // the timer of retryLaterLocked is running
 	err      error            // why it was last started; nil once the session has caught up
 
-	prefetched int // how many resends of the last batch are still unread; see nextToPrefetch
+	lookahead store.Lookahead // for queue
 }
 
 // resumeLocked puts the in-flight messages of a stored session into the window, and queues them.
@@ -264,6 +264,26 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 		r.abandon(e, true)
 	}
 	return true
+}
+
+// prefetchAfter lets the store read the resends that follow rec, which has just been read.
+func (r *resender) prefetchAfter(rec *store.Record) {
+	prefetcher, ok := r.out.env.opts.Store.(store.Prefetcher)
+	if !ok {
+		return
+	}
+
+	var batch []inflight.Entry
+	r.out.mu.Lock()
+	if s := r.state.p; s != nil {
+		batch = slices.Clone(s.queue[:s.lookahead.After(rec, len(s.queue))])
+	}
+	r.out.mu.Unlock()
+	for _, e := range batch {
+		if !e.Released {
+			prefetcher.Prefetch(e.At)
+		}
+	}
 }
 
 func (r *resender) sendPubrel(id uint16) {

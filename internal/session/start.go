@@ -138,10 +138,11 @@ func (m *Manager) awaitClients(ctx context.Context) error {
 
 // loadGroups restores the shared subscription groups from the store.
 func (m *Manager) loadGroups() (err error) {
+	prefetcher, _ := m.opts.Store.(store.Prefetcher)
 	m.groups, err = share.Load(share.Options{
 		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
 		Lagging: &m.stats.Lagging, Dropped: &m.stats.Dropped, Now: m.opts.Now, StoredReaders: m.storedReaders,
-		Ordered: m.opts.OrderedGroups, IsPurged: m.opts.Bans.Purges,
+		Ordered: m.opts.OrderedGroups, IsPurged: m.opts.Bans.Purges, Prefetcher: prefetcher,
 	})
 	return err
 }

@@ -114,7 +114,7 @@ func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Po
 		}
 		at := (*list)[i]
 		d.g.mu.Unlock()
-		rec, ok := d.fetch(at)
+		rec, ok := fetch(d, at, list, itself)
 		d.g.mu.Lock()
 		i = slices.Index(*list, at)
 		if ok && i >= 0 && d.isCurrentLocked() {
@@ -124,10 +124,10 @@ func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Po
 	}
 }
 
-// fetch reads a message. rec is nil if it has been deleted. If ok is false, its queue has been
-// marked as unavailable.
-func (d *byTopic) fetch(at store.Position) (rec *store.Record, ok bool) {
-	found, err := d.g.get(at)
+// fetch reads a message with getListed. rec is nil if it has been deleted. If ok is false, its
+// queue has been marked as unavailable.
+func fetch[T any](d *byTopic, at store.Position, list *[]T, positionOf func(T) store.Position) (rec *store.Record, ok bool) {
+	found, err := getListed(d.g, at, list, positionOf)
 	switch {
 	case err == nil:
 		return &found, true
@@ -216,7 +216,7 @@ func (d *byTopic) redeliverLaneLocked(u int, l *lane) {
 
 		at := l.redo[i].at
 		d.g.mu.Unlock()
-		rec, ok := d.fetch(at)
+		rec, ok := fetch(d, at, &l.redo, func(r redelivery) store.Position { return r.at })
 		d.g.mu.Lock()
 
 		// During the read, the lane may have moved, or an older message may have been returned,

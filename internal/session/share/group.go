@@ -51,6 +51,8 @@ type Group struct {
 	part     part
 	declined declined
 	exchange offerExchange
+
+	lookahead store.Lookahead // for getListed
 	// for Groups.Wait: the last failed read, and the publishers of the latest messages
 	readErr    error
 	readErrAt  store.Position
@@ -104,6 +106,27 @@ func (g *Group) get(at store.Position) (store.Record, error) {
 	rec, err := g.opts.Store.Get(at)
 	return *rec.For(g.sub.Filter, nil), err
 }
+
+// getListed is like Group.get for a message in a list that g.mu guards. It also lets the store read
+// the messages that follow in the list.
+func getListed[T any](g *Group, at store.Position, list *[]T, positionOf func(T) store.Position) (store.Record, error) {
+	rec, err := g.get(at)
+	if err != nil || g.opts.Prefetcher == nil {
+		return rec, err
+	}
+
+	g.mu.Lock()
+	rest := (*list)[slices.IndexFunc(*list, func(e T) bool { return positionOf(e) == at })+1:]
+	batch := slices.Clone(rest[:g.lookahead.After(&rec, len(rest))])
+	g.mu.Unlock()
+	for _, next := range batch {
+		g.opts.Prefetcher.Prefetch(positionOf(next))
+	}
+	return rec, nil
+}
+
+// itself is the positionOf of getListed for a list of positions.
+func itself(at store.Position) store.Position { return at }
 
 // Resume schedules the group if it is waiting. A member calls it when it has room again.
 func (g *Group) Resume() {

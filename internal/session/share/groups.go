@@ -37,6 +37,8 @@ type Options struct {
 	Dropped *drop.Ledger
 	Now     func() time.Time // the clock by which messages expire
 	Ordered []string         // the share names of the ordered groups; may be empty
+	// Prefetcher is nil if the store's reads take no round trips.
+	Prefetcher store.Prefetcher
 	// StoredReaders loads the members of a group that have a stored session, unless skip returns
 	// true. readerOf returns the client ID of one that may read a topic, or "" if there is none.
 	StoredReaders func(group string, skip func(client string) bool) (readerOf func(name string) string, err error)

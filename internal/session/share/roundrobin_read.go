@@ -133,7 +133,7 @@ func (d *roundRobin) dispatchReturned() bool {
 		}
 		at := d.g.returned[i]
 		d.g.mu.Unlock()
-		rec, err := d.g.get(at)
+		rec, err := getListed(d.g, at, &d.g.returned, itself)
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			if !d.g.noteReadFailure(at, err) {
 				return false
