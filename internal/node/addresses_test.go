@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/renewal"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -76,6 +77,12 @@ func expectCommand(t *testing.T, path string, all []recipient, isNamed bool, mor
 	case strings.HasPrefix(path, "new node"):
 		n.Stop()
 		n = simulate(t, settings...)
+	case strings.HasPrefix(path, "renewal"):
+		n.startRenewer(renewal.DefaultLimits())
+		time.Sleep(shortRetention / 4)
+		if n.renewedBacklog(all[0].id).Size == 0 {
+			t.Fatal("the command was not stored again")
+		}
 	case strings.HasPrefix(path, "import"):
 		target := simulateOnNewRocketMQ(t, append(moreSettings, "orderedGroups=ordered")...)
 		n.copyTo(target)
@@ -96,7 +103,7 @@ func expectCommand(t *testing.T, path string, all []recipient, isNamed bool, mor
 	}
 }
 
-var commandPaths = []string{"live", "resend", "catch-up", "new node", "import", "import of a resend"}
+var commandPaths = []string{"live", "resend", "catch-up", "new node", "import", "import of a resend", "renewal", "renewal of a resend"}
 
 func TestCommandReachesEveryLMQ(t *testing.T) {
 	for _, path := range commandPaths {

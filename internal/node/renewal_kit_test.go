@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/renewal"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -65,12 +67,23 @@ func (n *unevenNode) resume(id string) *mqtttest.Client {
 	return device
 }
 
+// startRenewer renews sessions as if RocketMQ had a shortRetention.
+func (s *simulated) startRenewer(limits renewal.Limits) *renewal.Renewer {
+	st := node.RocketMQOf(s.Node())
+	r := renewal.New(renewal.Options{
+		Store: st, SessionLog: st.SessionLog(), Sessions: s.Node().Sessions(), Log: slog.New(slog.DiscardHandler),
+		Retention: func() time.Duration { return shortRetention }, Limits: limits,
+	})
+	go r.Run(s.t.Context())
+	return r
+}
+
 // renewedBacklog returns the carriers that a stored session refers to.
-func (n *unevenNode) renewedBacklog(id string) store.Imported {
-	n.t.Helper()
-	s, err := node.RocketMQOf(n.Node()).SessionLog().Load(id)
-	testutil.Must(n.t, err)
-	b, _ := s.Imported()
+func (s *simulated) renewedBacklog(id string) store.Imported {
+	s.t.Helper()
+	stored, err := node.RocketMQOf(s.Node()).SessionLog().Load(id)
+	testutil.Must(s.t, err)
+	b, _ := stored.Imported()
 	return b
 }
 

@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/renewal"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -279,13 +277,7 @@ func TestRenewalLimits(t *testing.T) {
 			publish(id, messages)
 		}
 
-		st := node.RocketMQOf(n.Node())
-		r := renewal.New(renewal.Options{
-			Store: st, SessionLog: st.SessionLog(), Sessions: n.Node().Sessions(), Log: slog.New(slog.DiscardHandler),
-			Retention: func() time.Duration { return shortRetention },
-			Limits:    renewal.Limits{Messages: 100, Bytes: 1 << 20, Volume: 40_000, Rate: 1 << 20},
-		})
-		go r.Run(t.Context())
+		r := n.startRenewer(renewal.Limits{Messages: 100, Bytes: 1 << 20, Volume: 40_000, Rate: 1 << 20})
 		time.Sleep(shortRetention)
 		publish("late", 100)
 		first := n.renewedBacklog("full")
