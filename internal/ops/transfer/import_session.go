@@ -215,7 +215,7 @@ func (w *sessionWriter) writeQoS2State() (qos1 []store.Inflight) {
 			qos1 = append(qos1, in)
 		case in.Released:
 			// It has no message. The Retained flag keeps its position out of store.Session.Sent2.
-			sent := []store.Inflight{{PacketID: in.PacketID, QoS: 2, Retained: true}}
+			sent := []store.Inflight{{PacketID: in.PacketID, QoS: 2, Retained: true, At: store.Position{Offset: -1}}}
 			w.change(store.Change{Kind: store.Send2, Inflight: sent})
 			w.change(store.Change{Kind: store.Pubrec, Inflight: sent})
 		case in.QoS == 2:
