@@ -116,10 +116,20 @@ func (b *backlog) readPage() (again bool) {
 		return b.out.readFailed(at, err)
 	case foundSpread:
 		return true
-	case pg.Missed > 0:
+	case pg.Missed > 0 && b.mayHaveMissed():
 		b.dropDeleted(pg.From[0], pg.Missed)
 	}
 	return b.deliverPage(pg, plan.index)
+}
+
+// mayHaveMissed reports whether a deleted part of the log can have held messages for the session.
+// While it is offline, nothing waits for a p2p subscription that was not stored.
+func (b *backlog) mayHaveMissed() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.returning || slices.ContainsFunc(b.out.subs.all, func(s *subscription) bool {
+		return b.out.subs.queuing.hasBacklog(&s.Subscription) && (!s.p2p() || len(s.Start) > 0)
+	})
 }
 
 // planPage does the work that precedes a read, and returns the result of planPageLocked.

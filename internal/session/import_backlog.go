@@ -207,6 +207,21 @@ func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	return d
 }
 
+// oldestCopyLocked returns the copy for the oldest subscription that matches a renewed message. If
+// the message was sent whole, the others were made later, which its carrier no longer shows.
+func (out *sender) oldestCopyLocked(rec *store.Record) store.Copy {
+	var oldest *subscription
+	for _, s := range out.subs.all {
+		if s.share == "" && !s.p2p() && topic.Match(s.Filter, rec.Topic) && (oldest == nil || s.Since < oldest.Since) {
+			oldest = s
+		}
+	}
+	if oldest == nil {
+		return store.Whole
+	}
+	return store.CopyFor(oldest.ID)
+}
+
 // advanceLocked moves b.From and the session's cursor to the first unsent carrier.
 func (b *importedBacklog) advanceLocked() {
 	next := b.pageEnds

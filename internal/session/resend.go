@@ -418,6 +418,9 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delive
 	if e.Copy != store.Whole {
 		d.narrowTo(e.Copy)
 	} else if e.QoS == 2 || e.Retained {
+		if isRenewed := rec.Carried && rec.Order.Time != 0; isRenewed && len(d.copies) > 0 {
+			d.narrowTo(r.out.oldestCopyLocked(rec))
+		}
 		d.copies = nil // further copies would be duplicates, or go to the wrong subscriptions
 	}
 	d.setQoS(e.QoS)

@@ -53,7 +53,8 @@ func (a *ages) of(q store.Queue) (*queueAge, error) {
 	}
 	age := found.(*queueAge)
 	return age, age.once.do(func() (err error) {
-		if age.first, err = a.Log.At(q, 1); err == nil {
+		age.first, err = a.Log.At(q, 1)
+		if err == nil {
 			age.oldBelow, err = a.Log.At(q, a.cutoff)
 		}
 		return err
@@ -95,7 +96,7 @@ func (a *ages) hasOld(s *store.Session, from cursor.List) (bool, error) {
 		all = append(all, store.Position{Queue: b.Queue, Offset: b.From})
 	}
 	for _, in := range s.Inflight {
-		if !isAging(in) {
+		if !isAging(in) || !isOwnMessage(in) {
 			continue
 		}
 		// If the message is gone, no renewal can move the entry.
@@ -116,6 +117,10 @@ func (a *ages) hasOld(s *store.Session, from cursor.List) (bool, error) {
 // knows its messages by their positions.
 func isOwnMessage(in store.Inflight) bool { return !in.Released && in.Group == "" }
 
-// isAging reports whether RocketMQ's retention can take the message of an in-flight packet. A retained
-// message is kept for as long as it is current.
-func isAging(in store.Inflight) bool { return isOwnMessage(in) && !in.Retained }
+// isAging reports whether RocketMQ's retention can take the message of an in-flight packet. A
+// retained message is kept for as long as it is current.
+func isAging(in store.Inflight) bool { return !in.Released && !in.Retained }
+
+// isHeldForGroup reports whether an in-flight packet has a group's message. Once a QoS 2 delivery
+// has started, only this member can get it.
+func isHeldForGroup(in store.Inflight) bool { return isAging(in) && !isOwnMessage(in) }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxCopiedBytes is the size up to which a message is copied for each session that it is pending
-	// for. A reference costs the returning session a request.
+	// maxCopiedBytes is the size up to which a message is copied for each session that it is
+	// pending for. A reference costs the returning session a request.
 	maxCopiedBytes = 1 << 10
 	maxBodies      = 10_000 // that a batch remembers
 )

@@ -32,7 +32,8 @@ func (ro *round) commit(ctx context.Context, c *backlogCopy) (err error) {
 	}
 	var moved []store.Position
 	if c.count > 0 {
-		if moved, err = ro.readBack(ctx, s, c); err != nil {
+		moved, err = ro.readBack(ctx, s, c)
+		if err != nil {
 			return err
 		}
 	}
@@ -64,10 +65,6 @@ func (ro *round) readBack(ctx context.Context, s *store.Session, c *backlogCopy)
 		return nil, err
 	}
 	defer log.Unwatch(c.Topic)
-	// The carriers may come from this node's cache, even if their broker has lost power.
-	if err := c.batch.checkResponds(c.Queue); err != nil {
-		return nil, err
-	}
 
 	// The session's cursor moves along with the carriers, and would skip a message between them.
 	missed, err := ro.open(s)
@@ -90,7 +87,7 @@ func (ro *round) readBack(ctx context.Context, s *store.Session, c *backlogCopy)
 
 	for wrapped, err := range c.Scan(log).Records(ctx) {
 		if err == nil {
-			err = c.batch.checkBody(wrapped)
+			err = cmp.Or(c.batch.checkStored(wrapped.Position), c.batch.checkBody(wrapped))
 		}
 		if err != nil {
 			return nil, err
@@ -104,12 +101,17 @@ func (ro *round) readBack(ctx context.Context, s *store.Session, c *backlogCopy)
 	return moved, nil
 }
 
-// checkResponds asks the broker of a queue once per batch.
-func (b *batch) checkResponds(q store.Queue) error {
-	return b.checkOnce(store.Position{Queue: q, Offset: -1}, func() error {
-		_, err := b.opts.Store.At(q, b.now.UnixMilli())
+// checkStored checks that a broker has a record that this node may have read from its cache. It
+// asks once per batch and queue whether the broker is up. A restart reveals what it has lost.
+func (b *batch) checkStored(at store.Position) error {
+	err := b.checkOnce(store.Position{Queue: at.Queue, Offset: -1}, func() error {
+		_, err := b.opts.Store.At(at.Queue, b.now.UnixMilli())
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return b.opts.Store.CheckIntact(at)
 }
 
 // checkBody checks that the body to which a carrier refers, if any, is still there.
@@ -120,7 +122,7 @@ func (b *batch) checkBody(wrapped *store.Record) error {
 	}
 	return b.checkOnce(at, func() error {
 		_, err := carrier.Unwrap(b.opts.Store, wrapped)
-		return err
+		return cmp.Or(err, b.checkStored(at))
 	})
 }
 
@@ -140,8 +142,8 @@ func (c *backlogCopy) changes(s *store.Session, moved []store.Position) (changes
 		subscribe(earlier.Subscription())
 	}
 
-	// In the queue of the carriers, the cursor goes back to the first of them, and the subscriptions
-	// begin after the last.
+	// In the queue of the carriers, the cursor goes back to the first of them, and the
+	// subscriptions begin after the last.
 	if c.count > 0 {
 		subscribe(c.Subscription())
 		progress.Cursor = cursor.Replace(progress.Cursor, store.Position{Queue: c.Queue, Offset: c.From})

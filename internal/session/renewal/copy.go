@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// recordCost is roughly what RocketMQ stores for a message apart from its content. The rate limit
-	// is charged that much for each record that is read, and sessionCost for each renewal.
+	// recordCost is roughly what RocketMQ stores for a message apart from its content. The rate
+	// limit is charged that much for each record that is read, and sessionCost for each renewal.
 	recordCost  = 256
 	sessionCost = 4 << 10
 
@@ -60,7 +60,8 @@ func (b *batch) copyIfOld(ctx context.Context, name recipient) (*backlogCopy, er
 		return nil, err
 	}
 	s, err := b.load(name.name)
-	if err = cmp.Or(err, ctx.Err()); err != nil || s == nil {
+	err = cmp.Or(err, ctx.Err())
+	if err != nil || s == nil {
 		return nil, err
 	}
 	missed, err := b.open(s)
@@ -74,6 +75,8 @@ func (b *batch) copyIfOld(ctx context.Context, name recipient) (*backlogCopy, er
 	}
 
 	switch old, err := b.ages.hasOld(s, from); {
+	case !old && err == nil && slices.ContainsFunc(s.Inflight, isHeldForGroup):
+		return nil, errGroupMessage
 	case !old:
 		return nil, err
 	case s.Kind() != store.KindClient:
@@ -133,8 +136,8 @@ func (c *copier) readBacklog(from cursor.List, ends []store.Position) error {
 		}
 	}
 
-	// Whole pages count even beyond the ends. Cutting each queue at its own end could take a message
-	// and leave its predecessor in another queue.
+	// Whole pages count even beyond the ends. Cutting each queue at its own end could take a
+	// message and leave its predecessor in another queue.
 	for page, err := range from.Merge(c.ctx, c.batch.opts.Store, c.session.ReadableQuery(), ends) {
 		if err != nil {
 			return err
@@ -157,7 +160,8 @@ func (c *copier) readBacklog(from cursor.List, ends []store.Position) error {
 // readInflight keeps even the expired messages, whose exchanges may have to be completed.
 func (c *copier) readInflight() error {
 	for _, in := range c.session.Resends() {
-		if _, isWrapped := c.inflight[in.At]; isWrapped || !isOwnMessage(in) { // copies share a message
+		// Copies share a message.
+		if _, isWrapped := c.inflight[in.At]; isWrapped || !isOwnMessage(in) {
 			continue
 		}
 		for rec, err := range c.session.Unacknowledged(c.ctx, []store.Inflight{in}) {
@@ -251,7 +255,8 @@ func (c *copier) appendCarriers() (err error) {
 		log.Append(wrapped, writes.Add(), 0)
 	}
 	last, err := store.Await(func(done store.Completion) { log.Append(c.carriers[c.count-1], done, 0) })
-	if err = cmp.Or(writes.Wait(), err); err != nil {
+	err = cmp.Or(writes.Wait(), err)
+	if err != nil {
 		return err
 	}
 

@@ -35,7 +35,8 @@ func BenchmarkFleet(b *testing.B) {
 				began, cpu := time.Now(), cpuTime(b)
 				isComplete := ro.examineAll(b.Context()) && len(ro.found) == 0
 				if !isComplete || ro.sessions.Load() != c.renewed || ro.messages.Load() != c.renewed {
-					b.Fatalf("renewed %d sessions with %d messages, and not %d others", ro.sessions.Load(), ro.messages.Load(), len(ro.found))
+					b.Fatalf("renewed %d sessions with %d messages, and not %d others",
+						ro.sessions.Load(), ro.messages.Load(), len(ro.found))
 				}
 				b.ReportMetric(time.Since(began).Seconds(), c.name+"-s")
 				b.ReportMetric((cpuTime(b) - cpu).Seconds(), c.name+"-cpu-s")

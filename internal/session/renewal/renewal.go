@@ -27,8 +27,8 @@ import (
 const (
 	tick = time.Second
 
-	// A backlog is old after half of the retention period, so a round finds it by 5/8 of the period,
-	// and has given up on it by 3/4.
+	// A backlog is old after half of the retention period, so a round finds it by 5/8 of the
+	// period, and has given up on it by 3/4.
 	roundsPerPeriod = 8
 
 	// What a round has not renewed is examined again after retryInterval. So that this stays cheap,
@@ -49,6 +49,12 @@ func DefaultLimits() Limits {
 	return Limits{Messages: 10_000, Bytes: 16 << 20, Volume: 4 << 30, Rate: 4 << 20}
 }
 
+// Store is the log on RocketMQ; see rocketmq.Store.
+type Store interface {
+	store.Log
+	CheckIntact(store.Position) error
+}
+
 // SessionLog is this node's view of the sessions of a cluster; see sessionlog.Core.
 type SessionLog interface {
 	ChosenFor(store.Feature) bool
@@ -63,7 +69,7 @@ type SessionLog interface {
 
 // Options configures a Renewer. All fields are required.
 type Options struct {
-	Store      store.Log
+	Store      Store
 	SessionLog SessionLog
 	Sessions   *session.Manager
 	Retention  func() time.Duration // how long the brokers currently keep a message

@@ -24,6 +24,8 @@ var (
 	errVolume      = errors.New("the backlogs that have been stored again use up their total limit")
 	errConnected   = errors.New("it is connected, but has not received them")
 	errNotASession = errors.New("only the backlogs of offline clients are stored again")
+
+	errGroupMessage = errors.New("it has yet to receive a group's QoS 2 message, which is not stored again")
 )
 
 const (
@@ -76,7 +78,8 @@ func (ro *round) noteRisk(ctx context.Context, name recipient, cause error) {
 // get at that time. The result is zero if there is no such message.
 func (ro *round) findDeletion(ctx context.Context, name recipient) (deletedAt time.Time, _ error) {
 	s, isDispatched, err := ro.readerOf(name)
-	if err = cmp.Or(err, ctx.Err()); err != nil || s == nil {
+	err = cmp.Or(err, ctx.Err())
+	if err != nil || s == nil {
 		return deletedAt, err
 	}
 	missed, err := ro.open(s)
@@ -212,7 +215,8 @@ func (ro *round) describeRisks() (problems []health.Problem) {
 		}
 
 		kind := p.Subject.Kind
-		if counts[kind]++; counts[kind] <= maxListed {
+		counts[kind]++
+		if counts[kind] <= maxListed {
 			last[kind], problems = len(problems), append(problems, p)
 		}
 	}
@@ -245,7 +249,7 @@ func (ro *round) describe(name recipient, r risk) health.Problem {
 	switch limits := &ro.opts.Limits; {
 	case errors.Is(r.cause, errTooLarge):
 		cause += fmt.Sprintf(" (over %d messages or %d MB)", limits.Messages, limits.Bytes>>20)
-	case !slices.Contains([]error{errVolume, errConnected, errNotASession}, r.cause):
+	case !slices.Contains([]error{errVolume, errConnected, errNotASession, errGroupMessage}, r.cause):
 		remedy = "fix the cause, after which the node tries again"
 	}
 	return health.BacklogExpiring.New(text).WithCause(cause).About(kind, subject).

@@ -17,12 +17,13 @@ const (
 	workers = 16
 
 	// A backlog is held in memory while it is copied. Those above smallBytes are therefore copied
-	// one at a time. They also come last, and get only half of the volume, so that a few subscribers
-	// of busy topics cannot displace the commands of a fleet.
+	// one at a time. They also come last, and get only half of the volume, so that a few
+	// subscribers of busy topics cannot displace the commands of a fleet.
 	smallBytes = 256 << 10
 
 	// A broker with ASYNC_FLUSH writes to its disk at least every 10 s. Until then, a power loss
-	// would take the carriers, so sessions keep the originals for settleTime. A batch shares a wait.
+	// would take the carriers, so sessions keep the originals for settleTime. A batch shares a
+	// wait.
 	settleTime = 12 * time.Second
 	batchSize  = 5000
 )

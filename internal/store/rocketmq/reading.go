@@ -86,3 +86,6 @@ func (s *Store) Get(at store.Position) (rec store.Record, err error) {
 	}
 	return rec, err
 }
+
+// CheckIntact returns an error if the record at the given position was lost in a truncation.
+func (s *Store) CheckIntact(at store.Position) error { return s.source.CheckIntact(at) }

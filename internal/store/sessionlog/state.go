@@ -56,7 +56,8 @@ func (qu *queue) isChosen(key string, needs store.Feature) bool {
 func (qu *queue) isChosenLocked(key string, me uint64, needs store.Feature) bool {
 	best, bestWeight := me, rendezvousWeight(key, me)
 	for node, p := range qu.peers {
-		if w := rendezvousWeight(key, node); !p.fenced && p.version.Supports(needs) && (w > bestWeight || (w == bestWeight && node > best)) {
+		w := rendezvousWeight(key, node)
+		if !p.fenced && p.version.Supports(needs) && (w > bestWeight || (w == bestWeight && node > best)) {
 			best, bestWeight = node, w
 		}
 	}

@@ -133,6 +133,24 @@ func (s *Source) Prefetch(at store.Position) {
 	s.logs.Prefetch(q, q.Offsets.Broker(at.Offset))
 }
 
+// CheckIntact returns store.ErrExpired if a truncation has taken the record at the given position.
+// Get and Read may still have it in their cache. It makes a request only after a reconnect.
+func (s *Source) CheckIntact(at store.Position) error {
+	q, err := s.logs.FindLog(at.Queue)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := s.cluster.QueryContext()
+	defer cancel()
+	if err := s.logs.EnsureCurrent(ctx, q); err != nil {
+		return err
+	}
+	if q.Offsets.Logical(q.Offsets.Broker(at.Offset)) != at.Offset {
+		return fmt.Errorf("%w: offset %d of %s was lost in a truncation", store.ErrExpired, at.Offset, q.Name)
+	}
+	return nil
+}
+
 // Get returns the record at the given position; see store.Store.
 func (s *Source) Get(at store.Position) (rec store.Record, err error) {
 	q, err := s.logs.FindLog(at.Queue)
