@@ -215,6 +215,9 @@ func (p *process) start() {
 	if p.w.trace != nil {
 		log = slog.New(slog.NewTextHandler(p.w.trace, &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", p.port)
 	}
+	if p.w.setup.has("forgetful") {
+		log = slog.New(warningHandler{log.Handler(), p.w})
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.config, p.cancel, p.host = cfg, cancel, p.w.net.NewHost()
 	p.exited, p.reload = make(chan struct{}), make(chan *config.Config, 1)

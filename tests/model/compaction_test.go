@@ -89,6 +89,7 @@ func (b *broker) truncateRetainedLog(s step) {
 	w := b.w
 	w.sleep(b.lag())
 	oldest, removed := time.Now().Add(time.Minute-tombstoneTime), 0
+	oldest = time.UnixMilli(max(oldest.UnixMilli(), b.rocketmq.forgetting.deletedBefore.Load()))
 	for _, target := range b.rocketmq.cluster.Brokers {
 		if s.text("broker") == "" || target == b.rocketmq.broker(s) {
 			removed += target.LoseTail(retainedTopic, cmp.Or(s.number("back"), 1), oldest)

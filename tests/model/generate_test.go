@@ -133,6 +133,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.amend(rand.NewPCG(seed, 0x7a11), with, without, []feature{{"validation", 25, 0, (*generator).addValidation}})
 	g.amend(rand.NewPCG(seed, 0x5ba7), with, without, []feature{{"exclusions", 40, 0, (*generator).addExclusions}})
 	g.amend(rand.NewPCG(seed, 0xf03e), with, without, []feature{{"foreign-topics", 40, 0, (*generator).addForeignTopics}})
+	g.amend(rand.NewPCG(seed, 0x4e3e), with, without, []feature{{"renewals", 25, 0, (*generator).addRenewals}})
 	g.amend(rand.NewPCG(seed, 0x4e12), with, without, []feature{{"heirs", 30, 0, (*generator).addHeirs}})
 	g.amend(rand.NewPCG(seed, 0x9050), with, without, []feature{{"queued-qos0", 30, 0, (*generator).addQueuedQoS0}})
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""

@@ -29,6 +29,7 @@ type history struct {
 	end         instant
 
 	diagnoses  []*diagnosis
+	warned     []warning
 	values     []*setting
 	consumers  []*consumer
 	unreported []*consumer // they had been removed, but no problem said so
@@ -70,7 +71,8 @@ type site struct {
 	relapses    spans // a restore or a repair undid the acknowledgments of this time
 	unordered   spans // a node ran without orderedGroups
 	cancels     spans // the operator canceled all delayed messages
-	truncations spans // RocketMQ lost the end of the retained log
+	truncations spans // RocketMQ lost the end of the retained log, or new carriers
+	deletions   spans // at the end of each, RocketMQ deleted what was stored before its start
 	rewinds     rewinds
 
 	dropped   map[string]int // the broker's counters, summed over all of its processes

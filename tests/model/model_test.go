@@ -129,7 +129,7 @@ func shortScripts() (paths []string) {
 		member-without-grant memory-short mixed-qos-order replay-by-new-holder restore-keeps-revocations
 		nodes-killed-and-stopped ordered-handover programs-cluster programs-full-disk
 		programs-standalone programs-storm purge queue-limit-disk queued-qos0-edits queued-qos0-slow-disk
-		repair-keeps-intact-messages
+		renewal-in-flight renewal-return repair-keeps-intact-messages
 		replay-across-hole restore-releases-packet-ids rewind-standalone send-not-ok subscribe-during-outage
 		topic-only-on-retired-broker unlisted-topic-keeps-backlog users-standalone
 		webhook-crash-standalone`) {

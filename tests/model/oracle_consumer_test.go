@@ -113,7 +113,7 @@ func (o *oracle) mustDeliver(c *consumer, m *message) bool {
 // reasonsToDiscard is reasonsToDrop for a consumer.
 func (o *oracle) reasonsToDiscard(c *consumer, m *message, pending span) reason {
 	return expired.when(m.mayHaveExpired(pending.to)) |
-		deleted.when(o.retentionMayDelete(m, pending)) |
+		deleted.when(o.retentionMayDelete(m, pending) || o.mayOutlastRetention(m, pending, c.reference())) |
 		tooLarge.when(c.kind == bridgeKind && o.exceedsRemoteLimit(m)) |
 		queueLimit.when(c.kind == bridgeKind && o.mayExceedBridgeQueue(c, m, pending)) |
 		refused.when(slices.ContainsFunc(o.rejections, func(p *posting) bool { return p.message == m && p.consumer == c.String() }))

@@ -87,8 +87,9 @@ func (o *oracle) checkDeliveries(s *session) {
 	for _, d := range s.deliveries {
 		m := d.message
 		o.checkIdentifiers(d)
-		// An export does not say which of a session's subscriptions a pending message is for.
-		isImportedCopy := d.copyID() != 0 && site.migrations.overlaps(span{m.published.from, d.sent.to})
+		// An export does not say which of a session's subscriptions a pending message is for,
+		// and neither does a renewal.
+		isImportedCopy := d.copyID() != 0 && (site.migrations.overlaps(span{m.published.from, d.sent.to}) || o.mayBeOld(m, d.sent.to))
 		d.routes = where(s.subscriptions, func(sub *subscription) bool {
 			// A resent message loses the identifier of a subscription that has ended.
 			identified := s.device.version != mqtt.V5 || d.dup || isImportedCopy || len(d.ids) == 0 || sub.isNamedBy(d.ids)

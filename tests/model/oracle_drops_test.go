@@ -63,7 +63,7 @@ func (o *oracle) reasonsToDrop(sub *subscription, m *message, pending span) (r r
 	r |= sharedGone.when(qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
 	r |= denied.when(!o.mayRead(sub, m, pending).always)
 	r |= noReader.when(sub.shared() && r&denied != 0)
-	r |= deleted.when(d.site == o.sites[0] && o.retentionMayDelete(m, pending))
+	r |= deleted.when(d.site == o.sites[0] && (o.retentionMayDelete(m, pending) || o.mayLoseToRetention(sub, m, pending)))
 	return r
 }
 
@@ -149,6 +149,8 @@ func (o *oracle) countable(s *site, all []miss) []miss {
 		leftOut := (m.reasons&(expired|denied|unmapped) != 0 && s.migrations.overlaps(pending)) || (m.reasons&denied != 0 && reclaimed)
 		// A shutdown ends sessions, and retention continues, after the counters have been read.
 		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || reclaimed) && s.outages.overlaps(pending)
+		// On RocketMQ, a node can report only a range of deleted offsets.
+		unseen = unseen || (m.reasons&deleted != 0 && s.clustered)
 		return m.message.from.site == s && !unseen && !leftOut && !s.uncounted.overlaps(pending)
 	})
 }

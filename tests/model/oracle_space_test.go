@@ -167,7 +167,7 @@ func (o *oracle) mayBeReclaimed(m *message, t instant) bool {
 		return true
 	case site != o.sites[0]:
 		return false
-	case err == nil && m.sent.from+keep <= t:
+	case err == nil && m.sent.from+keep <= t, o.mayBeOld(m, t):
 		return true
 	case o.room() <= 0 || !o.mayLackSpace(stored):
 		return false

@@ -78,6 +78,7 @@ func check(h *history, excluded exclusions) []finding {
 	o.checkWebhooks()
 	o.checkUsers()
 	o.checkDiagnoses()
+	o.checkWarnings()
 	return o.found
 }
 

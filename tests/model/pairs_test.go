@@ -16,9 +16,9 @@ type pair struct{ step, with string }
 // Lists of steps, features and faults, for the table of impossible pairs.
 const (
 	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock,slow-sync"
-	clusterFeatures = "rocketmq,half-failures,compaction,any-node,wrong-clocks,foreign-topics"
+	clusterFeatures = "rocketmq,half-failures,compaction,any-node,wrong-clocks,foreign-topics,renewals"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path,break-clock"
-	clusterSteps    = clusterFaults + ",promote,lose-users,show,drain," + compactionSteps
+	clusterSteps    = clusterFaults + ",promote,lose-users,show,drain,await-copy," + compactionSteps
 	compactionSteps = "age,truncate-retained,retire,stop-node,return-node,try-node"
 )
 

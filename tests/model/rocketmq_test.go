@@ -26,6 +26,7 @@ type rocketMQ struct {
 	channel  channel
 	listed   string // staticFirstTopics
 
+	forgetting forgetting
 	hasRetired bool // one of the two brokers is read-only or gone
 }
 
@@ -50,8 +51,10 @@ func startRocketMQ(w *world) *rocketMQ {
 		r.failover = "never"
 	}
 	for _, b := range r.cluster.Brokers {
-		search := searchByTime(b)
-		b.Hook = func(req *remotingtest.Request) bool { return search(req) || r.channel.intercept(b, req) }
+		search, forgets := r.searchByTime(b), w.setup.has("forgetful")
+		b.Hook = func(req *remotingtest.Request) bool {
+			return search(req) || r.channel.intercept(b, req) || (forgets && r.forgetting.intercept(b, req))
+		}
 	}
 	return r
 }
@@ -66,16 +69,17 @@ func (r *rocketMQ) settings(nodeName string) []string {
 const codeSearchByTime = 29
 
 // searchByTime returns a hook that adds the search by time to a broker.
-func searchByTime(b *testkit.FakeBroker) func(*remotingtest.Request) bool {
-	return func(r *remotingtest.Request) (handled bool) {
-		if r.Code != codeSearchByTime {
+func (r *rocketMQ) searchByTime(b *testkit.FakeBroker) func(*remotingtest.Request) bool {
+	return func(req *remotingtest.Request) (handled bool) {
+		if req.Code != codeSearchByTime {
 			return false
 		}
 		b.Mu.Lock()
-		log := b.Log[r.Fields["topic"]+"/"+r.Fields["queueId"]]
+		log := b.Log[req.Fields["topic"]+"/"+req.Fields["queueId"]]
 		b.Mu.Unlock()
-		offset := sort.Search(len(log), func(i int) bool { return log[i].At >= field(r, "timestamp") })
-		r.Reply(0, "", map[string]string{"offset": strconv.Itoa(offset)}, nil)
+		from := max(field(req, "timestamp"), r.forgetting.deletedBefore.Load())
+		offset := sort.Search(len(log), func(i int) bool { return log[i].At >= from })
+		req.Reply(0, "", map[string]string{"offset": strconv.Itoa(offset)}, nil)
 		return true
 	}
 }

@@ -63,6 +63,9 @@ import (
 //	age                                   write retained history, and wait until new nodes skip it
 //	truncate-retained [broker=N] [back=N] lose the last messages of each queue of the retained log
 //	truncate-retained crash [wipe]        also crash one of several nodes at that moment
+//	await-copy [afterMs=N]                with "world forgetful", wait until a backlog is copied
+//	await-copy [record] lateMs=N          store the copies, or the renewal's record, that late
+//	await-copy lose=N                     make their broker lose the last N copies
 //	drain                                 move all clients off a node, which then returns
 //	drain full                            the other nodes then reach maxConn, which ends the drain
 //	stop-node [crash]                     continue without the last node
@@ -137,6 +140,8 @@ func (w *world) dispatch(s step) {
 		b.breakBroker(s)
 	case "age", "truncate-retained", "retire", "stop-node", "return-node", "try-node":
 		b.changeCluster(s)
+	case "await-copy":
+		b.awaitCopy(s)
 	case "break-clock":
 		b.node(s).breakClock(s)
 	case "break-link":

@@ -51,6 +51,9 @@ type world struct {
 	revised int              // the number of revisions that have been applied
 	coverage
 
+	seconds  <-chan time.Time // nil unless RocketMQ deletes messages
+	warnings warningLog
+
 	hasDiskErrors, hasUsers, readsOldMessages bool
 }
 
@@ -94,6 +97,7 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 		ran = w.performed
 		w.access.endExclusions()
 		w.drain()
+		w.warned = w.warnings.list()
 		found = check(&w.history, w.access.excluded)
 		if found == nil {
 			w.auditExpiry()
@@ -108,7 +112,7 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 //
 //	world [nodes=N] [acl=file|http|go-auth] [disk=SIZE] [remotes=N] [rate=SIZE] [buffer=SIZE]
 //	      [webhook=BATCHSIZE] [dropRejected] [events] [handler] [spread] [pinned] [days=N|1970]
-//	      [foreign]
+//	      [foreign] [forgetful]
 //	broker KEY=VALUE...
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
@@ -128,6 +132,9 @@ func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w.hasDiskErrors = slices.ContainsFunc(s, func(s step) bool { return s.has("eio") })
 	w.hasUsers = slices.ContainsFunc(s, step.concernsUsers)
 	w.readsOldMessages = slices.ContainsFunc(s, step.readsOldMessages)
+	if w.setup.has("forgetful") {
+		w.seconds = time.Tick(time.Second)
+	}
 	w.host = w.net.NewHost()
 	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)
@@ -254,6 +261,8 @@ func (w *world) runUntil(timeout time.Duration, done func() bool) bool {
 		select {
 		case <-w.host.Readable:
 		case <-timer.C:
+		case <-w.seconds:
+			w.brokers[0].deleteOldMessages()
 		}
 	}
 	return true
