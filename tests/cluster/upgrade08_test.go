@@ -3,10 +3,15 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -75,4 +80,60 @@ func upgradeWithCopiesInFlight(t *testing.T, nodes []*broker.Broker, previous st
 	}
 	c.checkNoRefusals()
 	c.report()
+}
+
+// A device is renewed while a node of 0.8 runs, and then resumes there. The new node has to do the
+// renewal, whichever of the two the rendezvous hash prefers.
+func TestRenewalBeside08(t *testing.T) {
+	// The nodes assume a retention of one minute, but the broker never fills a file to delete.
+	c := rocketmqtest.Start(t, rocketmqtest.Options{BrokerConf: map[string]string{"fileReservedTime": "0"}})
+	o := nodeOptions(c, nil)
+	current := broker.Start(t, o)
+	o.Program, o.NoRace = broker.Released(t, "4e0bdac2"), true
+	old := broker.Start(t, o)
+	broker.AwaitSettled(t, current, old)
+
+	const name, commands = "renewed/cmd", 12
+	hello := mqtttest.Hello("sleeper", mqtttest.Persistent)
+	backend := mqtttest.Connect(t, current.TCP, mqtttest.Hello("backend"))
+	device := mqtttest.Connect(t, old.TCP, hello)
+	device.Subscribe(name, 2)
+	var inflight []*mqtt.Publish
+	for i := range byte(commands) {
+		backend.Publish(name, fmt.Sprint(i), 1+i%2)
+		if i < 4 {
+			inflight = append(inflight, device.ExpectMessage(name, fmt.Sprint(i), 1+i%2))
+		}
+		if i == 3 {
+			device.Disconnect()
+		}
+	}
+
+	renewedAll := fmt.Sprintf("sessions=1 messages=%d ", commands)
+	if !testutil.Within(3*time.Minute, func() bool { return strings.Contains(current.Log(), renewedAll) }) {
+		t.Fatalf("the session was not renewed:\n%s", current.Log())
+	}
+	backend.Publish(name, "later", 2)
+
+	device = mqtttest.Connect(t, old.TCP, hello)
+	for _, first := range inflight {
+		if again := device.ExpectMessage(name, string(first.Payload), first.QoS); again.PacketID != first.PacketID || !again.Dup {
+			t.Errorf("%+v was resent as %+v", first, again)
+		}
+	}
+	var rest []*mqtt.Publish
+	for i := byte(len(inflight)); i < commands; i++ {
+		rest = append(rest, device.ExpectMessage(name, fmt.Sprint(i), 1+i%2))
+	}
+	rest = append(rest, device.ExpectMessage(name, "later", 2))
+	for _, p := range append(inflight, rest...) {
+		device.Acknowledge(p)
+	}
+	device.Ping() // or the next connection could overtake the last PUBCOMP
+	device.Disconnect()
+
+	// Nothing is left for the new node to send again.
+	device = mqtttest.Connect(t, current.TCP, hello)
+	backend.Publish(name, "last", 2)
+	device.ReceiveMessage(name, "last", 2)
 }
