@@ -155,13 +155,29 @@ func voidSent2From(s *store.Session, from []store.Position) (changes []store.Cha
 	return changes
 }
 
-// skipRenewed returns the change that drops the messages before the target from a renewed backlog.
-// Their positions do not show that, because the carriers are younger than their messages.
+// skipRenewed returns the change that removes the messages before the target from a renewed
+// backlog, and notes those in flight. Their positions do not show that, because the carriers are
+// younger than their messages.
 func (t *rewindTarget) skipRenewed(ctx context.Context, s *store.Session) ([]store.Change, error) {
 	b, _ := s.Imported()
 	if b.Size == 0 {
 		return nil, nil
 	}
+	// A message that came from an import has no time, and is kept unless a later one is skipped.
+	isOlder := func(rec *store.Record) bool { return rec.Order.Time != 0 && rec.Order.Time < t.since }
+
+	t.renewed = map[store.Position]bool{}
+	for _, in := range s.Inflight {
+		if in.Released || in.At.Queue != b.Queue {
+			continue
+		}
+		rec, err := carrier.Get(t.log, in.At)
+		if err != nil && !errors.Is(err, store.ErrExpired) {
+			return nil, err
+		}
+		t.renewed[in.At] = rec.Carried && isOlder(&rec)
+	}
+
 	for wrapped, err := range b.Scan(t.log).Records(ctx) {
 		var rec store.Record
 		if err == nil {
@@ -170,10 +186,12 @@ func (t *rewindTarget) skipRenewed(ctx context.Context, s *store.Session) ([]sto
 		if err != nil && !errors.Is(err, store.ErrExpired) {
 			return nil, err
 		}
-		if err == nil && rec.Order.Time >= t.since {
+		if rec.Order.Time >= t.since {
 			break
 		}
-		b.From = wrapped.Offset + 1
+		if isOlder(&rec) {
+			b.From = wrapped.Offset + 1
+		}
 	}
 	return []store.Change{subscribing(s.Client, b.Subscription())}, nil
 }

@@ -22,6 +22,7 @@ type rewindTarget struct {
 
 	offsets  map[store.Queue]int64
 	byFilter map[string][]store.Position
+	renewed  map[store.Position]bool // the carriers in flight whose messages are older
 }
 
 func (m *Manager) newRewindTarget(to string) (*rewindTarget, error) {
@@ -155,5 +156,5 @@ func (t *rewindTarget) search(ctx context.Context, end store.Position, query *st
 // skips reports whether the message at p is older than the target.
 func (t *rewindTarget) skips(p store.Position) bool {
 	offset, known := t.offsets[p.Queue]
-	return known && p.Offset < offset
+	return (known && p.Offset < offset) || t.renewed[p]
 }

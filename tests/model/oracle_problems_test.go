@@ -45,7 +45,7 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	case "BacklogExpiring":
 		return o.mayBeExpiring(p, d.span)
 	case "MessagesMissed":
-		return local.damages.overlaps(span{0, d.to}) || (len(o.warned) > 0 && o.warned[0].at < d.to) ||
+		return local.damages.overlaps(span{0, d.to}) || o.mayHaveMissedOffsets(d.to) ||
 			slices.ContainsFunc(o.messages, func(m *message) bool { return o.retentionMayDelete(m, span{m.sent.from, d.to}) })
 	case "RocketMQLogWentBack":
 		return local.truncations.overlaps(last(time.Hour + sampling))

@@ -81,6 +81,23 @@ func (o *oracle) mayBeExpiring(p problem, during span) bool {
 	})
 }
 
+// mayHaveMissedOffsets reports whether RocketMQ may by t have deleted a part of the log that a
+// recipient had not read. Without a renewal, a node cannot know whether that held any messages.
+func (o *oracle) mayHaveMissedOffsets(t instant) bool {
+	var behind spans
+	for _, c := range o.consumers {
+		behind = slices.Concat(behind, o.stalls[c.kind], c.removals)
+	}
+	for _, sub := range o.subscriptionsAt(o.sites[0]) {
+		behind = append(behind, sub.session.device.stalls()...)
+		if sub.shared() {
+			behind = append(behind, sub.session.device.absences.intersect(spans{sub.possible})...)
+		}
+	}
+	isLong := func(s span) bool { return min(s.to, t)-s.from >= retentionPeriod*3/4 }
+	return o.setup.has("forgetful") && ((len(o.warned) > 0 && o.warned[0].at < t) || slices.ContainsFunc(behind, isLong))
+}
+
 // reference returns what a warning calls the consumer.
 func (c *consumer) reference() string { return strings.TrimSpace(c.subject()) + ":" }
 
