@@ -189,7 +189,8 @@ func (b *importedBacklog) deliverLocked(rec *store.Record, queue *backlog) bool 
 // decided when it was queued, and it is delivered even if no subscription matches any longer.
 func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	// The subscriptions start after the carrier, so only a record without an offset matches them.
-	matching, _ := out.mergeMatchingLocked(&store.Record{Position: noPosition, Topic: rec.Topic, QoS: rec.QoS, Origin: rec.Origin})
+	unplaced := store.Record{Position: noPosition, Topic: rec.Topic, QoS: rec.QoS, Origin: rec.Origin, Queued: rec.Queued}
+	matching, _ := out.mergeMatchingLocked(&unplaced)
 	// An export does not say which group a message in flight came through.
 	for _, s := range out.subs.indexLocked(out.id).shared {
 		matching.withPublisher = matching.withPublisher || (s.WithPublisher && topic.Match(s.Filter, rec.Topic))

@@ -32,7 +32,7 @@ func (o *oracle) decideFates() {
 		o.applyPurges(m)
 		o.applyRollbacks(m)
 		m.applyDamage()
-		m.recurs = m.recurs || o.mayReturn(m)
+		m.recurs = m.recurs || o.mayReturn(m) || o.isResentAfterDeletion(m)
 		o.decideQueuing(m)
 	}
 }

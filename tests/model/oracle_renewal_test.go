@@ -19,6 +19,13 @@ func (o *oracle) deletedAt(m *message) instant {
 	return never
 }
 
+// isResentAfterDeletion follows "Duplicates" in docs/rocketmq/guarantees.md. A node looks for the
+// first copy of an interrupted publish in RocketMQ, which may no longer have it.
+func (o *oracle) isResentAfterDeletion(m *message) bool {
+	return m.qos == 2 && m.from.site == o.sites[0] && o.deletedAt(m) <= m.sent.to &&
+		m.from.site.disturbed(at(m.sent.from).widen(time.Second))
+}
+
 // mayBeOld reports whether m may have been renewed by t, or be too old for a new recipient.
 func (o *oracle) mayBeOld(m *message, t instant) bool {
 	return o.setup.has("forgetful") && m.published.from+retentionPeriod/4 <= t

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
@@ -300,7 +301,9 @@ func (b *broker) loseUsers(s step) {
 			target.Server.CloseConns() // it has restarted
 			target.Mu.Lock()
 			log := target.Log[usersTopic+"/0"]
-			target.Log[usersTopic+"/0"] = slices.Clone(log[:min(s.number("after"), len(log))])
+			// A broker does not reuse the offsets that its retention has deleted.
+			deleted := where(log, func(m testkit.Sent) bool { return m.At < b.rocketmq.forgetting.deletedBefore.Load() })
+			target.Log[usersTopic+"/0"] = slices.Clone(log[:min(max(s.number("after"), len(deleted)), len(log))])
 			target.Mu.Unlock()
 			target.AnswerPulls()
 		}

@@ -202,6 +202,7 @@ func (c *copier) add(rec *store.Record, d carrier.Delivery) error {
 	if c.Topic == "" {
 		c.Topic = c.batch.newTopic()
 	}
+	d.Queued = rec.Queued
 	wrapped := carrier.WrapRecord(c.Topic, d, rec)
 	if len(wrapped.Payload) > maxCopiedBytes {
 		body := carrier.WrapRecord(carrier.BodiesOf(c.Topic), carrier.Delivery{}, rec)

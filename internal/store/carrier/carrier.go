@@ -41,6 +41,7 @@ const (
 	flagRetain = 0x04
 	flagSent   = 0x08
 	flagRefers = 0x10
+	flagQueued = 0x20 // earlier versions ignore it
 
 	headerSize   = 2
 	positionSize = 16
@@ -50,6 +51,7 @@ const (
 type Delivery struct {
 	QoS    byte
 	Retain bool
+	Queued bool // store.Message.Queued, which QoS 0 implies
 	// Sent is true for a message that was in flight. The session's send window refers to it, so a
 	// reader of the backlog skips it.
 	Sent bool
@@ -59,6 +61,9 @@ func (d Delivery) flags() byte {
 	flags := d.QoS & flagQoS
 	if d.Retain {
 		flags |= flagRetain
+	}
+	if d.Queued {
+		flags |= flagQueued
 	}
 	if d.Sent {
 		flags |= flagSent
@@ -156,8 +161,8 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
 			message := store.Record{
 				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: content.Expires,
-				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0, Publisher: content.Publisher,
-				Carried: true,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Queued: flags&flagQoS == 0 || flags&flagQueued != 0,
+				Publisher: content.Publisher, Carried: true,
 			}
 			restoreDetails(&message, content.Forward)
 			return message, nil
