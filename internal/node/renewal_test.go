@@ -161,6 +161,24 @@ func TestLostCarriersAreNotUsed(t *testing.T) {
 	})
 }
 
+func TestUnsubscribeKeepsProgressInCarriers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startUnevenCluster(t).start(0)
+		n.subscribeAndSleep("pump")
+		n.Connect("backend").Publish("fleet/pump/cmd", "open", 1)
+		n.startRenewer(renewal.DefaultLimits())
+		time.Sleep(shortRetention)
+
+		pump := n.resume("pump")
+		p := pump.ExpectMessage("fleet/pump/cmd", "open", 1)
+		synctest.Wait()
+		pump.Acknowledge(p)
+		pump.Unsubscribe("fleet/pump/#")
+		pump.Disconnect()
+		expectSilence(t, n.resume("pump"), 5*time.Second)
+	})
+}
+
 func TestMistakeInACLKeepsBacklogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		acl := filepath.Join(t.TempDir(), "acl")

@@ -120,7 +120,7 @@ func (c *Client) endSubscriptions(ending []*subscription, w *suback) {
 // leaveQueuesLocked drops the cursors of the queues that only the removed subscriptions covered, so
 // that a resumed session does not read them needlessly.
 func (c *Client) leaveQueuesLocked(removed ...*subscription) {
-	if c.out.hasImportedLocked() { // an imported backlog keeps its progress in a cursor
+	if c.out.imported != nil { // an imported backlog keeps its progress in a cursor
 		return
 	}
 	left := map[store.Queue]bool{}
