@@ -291,8 +291,10 @@ func TestDelayedMessageStaysUntilItsCopyIsDurable(t *testing.T) {
 		}
 
 		w.begin(f.Brokers[0])
-		if isSpentAfterAttempt() || isSpentAfterAttempt() {
-			t.Error("the message is no longer pending")
+		for range 2 {
+			if isSpentAfterAttempt() {
+				t.Error("the message is no longer pending")
+			}
 		}
 		f.Brokers[0].Repair()
 		time.Sleep(10 * time.Second)
