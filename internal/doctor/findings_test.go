@@ -66,12 +66,12 @@ func TestEachBrokerIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	risky := startResponder(t, map[int32]string{
 		getBrokerRuntime: `{"table":{"brokerVersionDesc":"V5_4_0"}}`,
-		getBrokerConfig: "brokerRole=SYNC_MASTER\ninSyncReplicas=2\nslaveTimeout=3000\n" +
+		getBrokerConfig: "brokerRole=SYNC_MASTER\ninSyncReplicas=2\nslaveTimeout=3000\nfileReservedTime=48\n" +
 			"rejectPullConsumerEnable=true\ncoldDataFlowControlEnable=true\n",
 	})
 	unsynced := startResponder(t, map[int32]string{
 		getBrokerRuntime: `{"table":{"brokerVersionDesc":"V5_4_0"}}`,
-		getBrokerConfig:  "brokerRole=ASYNC_MASTER\nflushDiskType=ASYNC_FLUSH\n",
+		getBrokerConfig:  "brokerRole=ASYNC_MASTER\nflushDiskType=ASYNC_FLUSH\nfileReservedTime=6\n",
 	})
 	silent, rejecter := porttest.Addr(t), startRejecter(t)
 	examine := func(masters ...string) []string {
@@ -91,6 +91,8 @@ func TestEachBrokerIsReportedOnce(t *testing.T) {
 		"broker a has slaveTimeout=3000: each write can take 3s while a slave is lost",
 		"broker b at UNSYNCED: TIME, RocketMQ V5_4_0",
 		"broker b has flushDiskType=ASYNC_FLUSH: a power loss can lose acknowledged messages",
+		"broker b has fileReservedTime=6: groups, bridges and webhooks lose messages that wait for longer, "+
+			"and so do devices while no node is running",
 		"broker a rejects all pulls of group G",
 		"broker a has coldDataFlowControlEnable=true: group G reads old messages slowly",
 		"name server SECOND: TIME, 2 brokers")

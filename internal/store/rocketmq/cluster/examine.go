@@ -124,7 +124,7 @@ func examineSettings(ctx context.Context, client *remoting.Client, name, addr st
 	if err != nil {
 		return nil // The request for its status has just succeeded, and needs the same permission.
 	}
-	return append(examineDurability(name, parseDurability(conf)), examineWaits(name, conf)...)
+	return slices.Concat(examineDurability(name, parseDurability(conf)), examineWaits(name, conf), examineRetention(name, conf))
 }
 
 // examineDurability returns a finding if the broker can lose acknowledged messages.

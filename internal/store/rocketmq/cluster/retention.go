@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 )
@@ -16,4 +17,20 @@ func RetentionOf(conf map[string]string) time.Duration {
 		return max(time.Duration(hours)*time.Hour, time.Minute)
 	}
 	return DefaultRetention
+}
+
+// examineRetention returns a finding if a broker keeps messages for less time than with either of
+// RocketMQ's own configurations. That also shortens the time in which an operator can react.
+func examineRetention(name string, conf map[string]string) []Finding {
+	const sampleRetention = 48 * time.Hour
+	retention := RetentionOf(conf)
+	if retention >= sampleRetention {
+		return nil
+	}
+	return []Finding{{
+		Key: "retention " + name, Level: LevelWarning,
+		Text: fmt.Sprintf("broker %s has fileReservedTime=%.0f: groups, bridges and webhooks lose messages that wait for longer, "+
+			"and so do devices while no node is running", name, retention.Hours()),
+		Hint: "raise it to RocketMQ's default of 72 hours",
+	}}
 }
