@@ -43,7 +43,7 @@ type diversions struct {
 	// The last failed lookup. For a while, it stands for all lookups.
 	failed atomic.Pointer[failure]
 
-	listMu sync.Mutex // held while the list is fetched
+	listMu syncutil.SlowMutex // held while the list is fetched
 	list   atomic.Pointer[topicList]
 }
 
