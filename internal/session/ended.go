@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -149,10 +150,7 @@ func (s *subscription) hasBacklog(q queuing) bool {
 }
 
 func startIn(start []store.Position, q store.Queue) int64 {
-	if i := slices.IndexFunc(start, func(at store.Position) bool { return at.Queue == q }); i >= 0 {
-		return start[i].Offset
-	}
-	return store.NoStart
+	return cursor.OffsetIn(start, q, store.NoStart)
 }
 
 // finishedBelowLocked returns the offset below which the session needs no message of q any more.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
@@ -101,11 +100,7 @@ func (p *Missed) Scan(i int) (*store.Scan, error) {
 	}
 
 	// If the end of the queue is unknown, only a read shows whether it is unavailable or gone.
-	scan := &store.Scan{Log: p.store, Query: p.query, From: from, To: store.ReadableEnd}
-	if j := slices.IndexFunc(p.ends, func(end store.Position) bool { return end.Queue == from.Queue }); j >= 0 {
-		scan.To = p.ends[j].Offset
-	}
-	return scan, nil
+	return &store.Scan{Log: p.store, Query: p.query, From: from, To: cursor.OffsetIn(p.ends, from.Queue, store.ReadableEnd)}, nil
 }
 
 // Unacknowledged returns the messages of the given in-flight entries that the session will get.

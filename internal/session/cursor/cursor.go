@@ -275,6 +275,14 @@ func Has(v []store.Position, q store.Queue) bool {
 	return slices.ContainsFunc(v, func(p store.Position) bool { return p.Queue == q })
 }
 
+// OffsetIn returns the first offset that v has for q, or missing if it has none.
+func OffsetIn(v []store.Position, q store.Queue, missing int64) int64 {
+	if i := slices.IndexFunc(v, func(p store.Position) bool { return p.Queue == q }); i >= 0 {
+		return v[i].Offset
+	}
+	return missing
+}
+
 // Replace returns a copy of v in which the given positions replace those of their queues.
 func Replace(v []store.Position, with ...store.Position) []store.Position {
 	return append(slices.DeleteFunc(slices.Clone(v), func(p store.Position) bool { return Has(with, p.Queue) }), with...)

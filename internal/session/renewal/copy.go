@@ -263,15 +263,7 @@ func (c *copier) appendCarriers() (err error) {
 
 	// The session's own messages in this queue have been read up to c.next.
 	c.Queue, c.To = last.Queue, last.Offset+1
-	c.From = offsetIn(c.Queue, slices.Concat(c.next, ends))
+	c.From = cursor.OffsetIn(slices.Concat(c.next, ends), c.Queue, 0)
 	c.batch.offer(c.large)
 	return nil
-}
-
-// offsetIn returns the first offset that a list has for q, or 0.
-func offsetIn(q store.Queue, list []store.Position) int64 {
-	if i := slices.IndexFunc(list, func(at store.Position) bool { return at.Queue == q }); i >= 0 {
-		return list[i].Offset
-	}
-	return 0
 }

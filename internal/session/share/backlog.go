@@ -109,11 +109,7 @@ func (gs *Groups) Count(ctx context.Context, name string, b *Backlog) (Lag, erro
 		failure := cmp.Or(c.move(ctx, queue, q), watchErr)
 		if failure == nil {
 			// If its end is unknown, only a read shows whether the queue is unavailable or gone.
-			end := int64(store.ReadableEnd)
-			if i := slices.IndexFunc(ends, func(end store.Position) bool { return end.Queue == queue }); i >= 0 {
-				end = ends[i].Offset
-			}
-			failure = c.update(ctx, queue, q, end)
+			failure = c.update(ctx, queue, q, cursor.OffsetIn(ends, queue, store.ReadableEnd))
 		}
 		err = errors.Join(err, failure)
 		q.addTo(&lag)
@@ -160,14 +156,10 @@ type counting struct {
 
 // cursorsIn returns the group's cursors in a queue.
 func (c *counting) cursorsIn(ctx context.Context, queue store.Queue, q *queueBacklog) (all unitOffsets, err error) {
-	isInQueue := func(at store.Position) bool { return at.Queue == queue }
 	for u, unit := range c.whole.At {
-		byTopic := c.whole.Order.ByTopic.Of(u)
-		if i := slices.IndexFunc(byTopic, isInQueue); i >= 0 {
-			all[store.ShareUnits+u] = byTopic[i].Offset
-		}
-		if i := slices.IndexFunc(unit, isInQueue); i >= 0 {
-			all[u] = unit[i].Offset
+		all[store.ShareUnits+u] = cursor.OffsetIn(c.whole.Order.ByTopic.Of(u), queue, 0)
+		if cursor.Has(unit, queue) {
+			all[u] = cursor.OffsetIn(unit, queue, 0)
 			continue
 		}
 
